@@ -91,7 +91,7 @@ def test_a_mirror_is_paused_updated_promoted_and_deleted(pair):
     assert pair("ottla produce orders 5 && ottla consume orders --from-beginning -e | xargs") == "1 2 3 4 5\n"
     pair("ottla produce orders $S late")
     assert "orders: the source has 1 offset" in pair("ottla mirror describe old --watch | sed '/late writes/q'")
-    assert "not compared: offsets 4 to 4 of the source follow the stop" in pair("ottla mirror verify old")
+    assert "orders-0: offsets 4 to 4 of the source follow the stop" in pair("ottla mirror verify old", status=1)
     assert "has changed since the stop" in pair("ottla mirror copy-back old", status=1)
     pair("ottla produce orders 6 && ottla mirror delete old")
     assert pair.json("list") == []
@@ -201,6 +201,33 @@ def test_verify_finds_other_records_and_describe_prints_the_remedy(pair, configs
     assert pair.json("recover old")["topics"] == ["orders"]
 
 
+def test_verify_fails_until_the_copy_has_all_that_it_was_asked_to_copy(pair):
+    pair("echo topics.exclude=tmp >> old.properties && ottla produce tmp $S 1")
+    pair.copy()
+    pair("ottla mirror pause old && ottla mirror verify old && ottla produce refunds $S 1")
+    assert "only the source has refunds\n" in pair("ottla mirror verify old", status=1)
+    pair("ottla produce orders $S 4 5")
+    assert "orders-0: offsets 3 to 4 are not copied yet" in pair("ottla mirror verify old --topics orders", status=1)
+    pair("ottla mirror resume old")
+    pair.mirror.wait_copied("refunds")
+    with pair.shell.start("while sleep 0.01; do echo more; done | ottla produce orders $S"):
+        pair("ottla mirror verify old")
+
+
+def test_a_name_selects_only_itself_and_a_time_needs_its_unit(pair):
+    pair("ottla topic create orders.eu orders-eu $S")
+    pair.copy()
+    pair.mirror.wait_copied("orders.eu")
+    assert pair.json("stop old --topics orders.eu --drill --no-wait")["topics"] == ["orders.eu"]
+    for group in ("app.a", "app-a", "app+", "appp"):
+        pair.commit(f"'{group}'", 1)
+    returned = pair.json("offsets old --to-source --topics orders --groups 'app.a,app+'")["groups"]
+    assert sorted(row["group"] for row in returned) == ["app+", "app.a"]
+    assert "matches typo" in pair("ottla mirror offsets old --to-source --groups app.a,typo", status=1)
+    pair("echo ottla.mirror.start=1795378500 >> old.properties")
+    assert "looks like seconds" in pair("ottla mirror update old --mirror-config old.properties", status=1)
+
+
 def test_verify_allows_compaction_but_not_a_missed_tombstone(pair):
     pair("echo 'topic.properties.exclude=cleanup.policy' >> old.properties")
     pair.copy(records="a:1 b:2 a:3 c:4")
@@ -212,7 +239,8 @@ def test_verify_allows_compaction_but_not_a_missed_tombstone(pair):
         return pair(r"ottla produce orders $S -k z 0 && ottla consume orders $S --from-beginning -e -f '%k%v\n'")
 
     eventually(lambda: remaining().startswith("a3\nc4\nb5"), 60)
-    [row] = pair.json("verify old")["partitions"]
+    [row] = pair.json("verify old", status=1)["partitions"]
+    assert row["difference"] is None and row["missing"] == row["not_compared"][:1]
     assert row["records"] == 2 and "replaced 1 of the keys" in row["not_compared"][-1]
     pair("ottla produce orders $S -k c --tombstone")
     eventually(lambda: "c" not in remaining(), 60)
@@ -266,7 +294,7 @@ def test_copy_back_continues_after_a_failure_and_translates_every_offset(pair):
             producer.write("orders", value)
             assert "open transaction here" in pair("ottla mirror copy-back old", status=1)
             producer.finish(result)
-    pair("ottla produce orders -k k -H trace=1 --null - --timestamp 1234 - $(printf %03000d 0) last")
+    pair("ottla produce orders -k k -H trace=1 --null - --timestamp 1234567890123 - $(printf %03000d 0) last")
     pair("ottla topic alter orders -p 2 && seq -f %0100g 30000 | ottla produce orders -p 1")
     assert "add the missing ones" in pair("ottla mirror copy-back old", status=1)
     # Offset 3 is aborted, and 4 and 6 end the transactions.

@@ -92,7 +92,7 @@ def test_only_a_trim_after_the_switch_reaches_the_former_source(sides):
     west("ottla mirror stop old --topics t && ottla topic trim t --before 2")
     west.mirror.start("t", existing="truncate")
     west.wait_notice("only the source has the oldest records")
-    assert "some offsets were not compared" in west("ottla mirror verify old")
+    assert "offsets 0 to 1 precede the start of the copy" in west("ottla mirror verify old", status=1)
     west(SWITCH)
     east.mirror.wait_copied("t")
     assert offset_range(east.cluster, "t") == (0, 4)

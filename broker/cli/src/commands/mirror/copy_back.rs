@@ -78,7 +78,14 @@ pub(super) async fn run(
     let report = is_json.then(|| json!({"partitions": copied.iter().map(to_json).collect::<Value>()}));
     offsets::commit(&admin, &source, groups, queues, report)
         .await
-        .context("the records are copied, but not all offsets")
+        .context("the records are copied, but not all offsets")?;
+    let with_gaps: Vec<_> = copied.iter().filter(|it| it.deleted > 0).map(|it| it.at.to_string()).collect();
+    ensure!(
+        with_gaps.is_empty() || accept_differences,
+        "all else is copied, but the source lacks the records that were deleted here in {}",
+        abbreviate(&with_gaps)
+    );
+    Ok(())
 }
 
 async fn refuse_differences(plan: &CopyBack<'_>) -> anyhow::Result<()> {

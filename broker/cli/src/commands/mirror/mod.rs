@@ -44,7 +44,7 @@ enum MirrorCommand {
     List(describe::ListArgs),
     /// Show the states, lag, warnings and failures of a mirror.
     Describe(describe::DescribeArgs),
-    /// Compare the records of both clusters. Exits with 1 if they differ or cannot be read.
+    /// Compare the records of both clusters. Exits with 1 if they differ or cannot be read, or the copy lacks something.
     Verify(verify::VerifyArgs),
     /// Suspend the copying of records. Without --topics, also that of new topics, settings, offsets and ACLs.
     Pause(target::Selection),

@@ -3,7 +3,7 @@
 use super::config::{self, SourceArgs};
 use super::target::{Selection, abbreviate, pattern_list, topic_names};
 use crate::output::{self, count, note};
-use anyhow::ensure;
+use anyhow::{bail, ensure};
 use clap::Args;
 use ottla_client::mirror::groups::{self, Group, Returned};
 use ottla_client::mirror::queues::{self, Queue};
@@ -12,13 +12,15 @@ use ottla_client::{Admin, ClientError};
 use ottla_types::ErrorCode;
 use serde_json::{Value, json};
 
+const ALL_GROUPS: &str = ".*";
+
 #[derive(Debug, Args)]
 pub(super) struct OffsetsArgs {
     /// Commit the offsets at the source, where they are higher than its own.
     #[arg(long, required = true)]
     to_source: bool,
-    /// Comma-separated regular expressions that select groups.
-    #[arg(long, default_value = ".*", value_name = "PATTERNS", value_parser = pattern_list)]
+    /// Comma-separated ids of groups, or regular expressions that match a whole id.
+    #[arg(long, default_value = ALL_GROUPS, value_name = "PATTERNS", value_parser = pattern_list)]
     groups: String,
     #[command(flatten)]
     source: SourceArgs,
@@ -30,10 +32,12 @@ pub(super) async fn run(args: OffsetsArgs) -> anyhow::Result<()> {
     let admin = args.selection.target.admin().await?;
     let status = args.selection.status(&admin).await?;
     let source = args.source.connect(&status).await?;
-    let patterns = Patterns::new(&Patterns::split(&args.groups)).map_err(anyhow::Error::msg)?;
     let filter = config::filters(&status)?.groups;
     let topics = topic_names(&status);
     let mut groups = groups::of_topics(&admin, &filter, &topics).await?;
+    let mut queues = queues::of_topics(&admin, &filter, &topics).await?;
+    let ids = groups.iter().map(|group| &group.id).chain(queues.iter().map(|queue| &queue.id));
+    let patterns = select_groups(&args.groups, &ids.collect::<Vec<_>>())?;
     groups.retain(|group| patterns.matches(&group.id));
     let shared_ends = status.shared_ends();
     for group in &mut groups {
@@ -49,7 +53,6 @@ pub(super) async fn run(args: OffsetsArgs) -> anyhow::Result<()> {
             }
         }
     }
-    let mut queues = queues::of_topics(&admin, &filter, &topics).await?;
     queues.retain(|queue| patterns.matches(&queue.id));
     for queue in &mut queues {
         queue.start_offsets.retain(|at, _| shared_ends.contains_key(at));
@@ -58,6 +61,17 @@ pub(super) async fn run(args: OffsetsArgs) -> anyhow::Result<()> {
         }
     }
     commit(&admin, &source, groups, queues, args.selection.target.output.is_json().then(|| json!({}))).await
+}
+
+/// An id may contain any character, so an entry that equals one is no expression. Each entry must select a group.
+fn select_groups(list: &str, ids: &[&String]) -> anyhow::Result<Patterns> {
+    let given = Patterns::split(list);
+    let exact = |entry: &String| if ids.contains(&entry) { Patterns::literal(entry) } else { entry.clone() };
+    let patterns = Patterns::new(&Vec::from_iter(given.iter().map(exact))).map_err(anyhow::Error::msg)?;
+    if let Some(index) = patterns.unused(ids.iter().copied()).first().filter(|_| list != ALL_GROUPS) {
+        bail!("no group with offsets in these topics matches {}", given[*index]);
+    }
+    Ok(patterns)
 }
 
 /// Continues after a group that fails. The results are added to `report`, or without one printed as text.
@@ -72,7 +86,7 @@ pub(super) async fn commit(
     match source.raise_to_log_starts(admin, &mut groups, &mut queues).await {
         Ok(unread) => unread.iter().for_each(|records| note!("warning: {records}")),
         Err(error) => {
-            note!("warning: cannot check that the source still has the groups' next records: {error}")
+            errors.push(format!("cannot check that the source still has the groups' next records: {error}"));
         }
     }
     for group in &groups {
@@ -97,10 +111,10 @@ pub(super) async fn commit(
             Ok(returned) if report.is_some() => results.push(to_json(&queue.id, &returned)),
             Ok(returned) => output::line(&summary(&queue.id, &returned))?,
             Err(error) if lacks_queues(&error) => {
-                note!(
-                    "warning: share group {} cannot return, because the source has no share groups",
+                errors.push(format!(
+                    "share group {} cannot return, because the source has no share groups",
                     queue.id
-                );
+                ));
             }
             Err(error) => errors.push(format!("at the source: {error}")),
         }
