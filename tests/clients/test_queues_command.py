@@ -5,6 +5,7 @@ import os
 import random
 import re
 import signal
+import socket
 from pathlib import Path
 
 import pytest
@@ -87,7 +88,10 @@ def test_the_examples_of_the_guide_print_what_it_describes(start_broker, tmp_pat
 
 def test_a_count_takes_exactly_that_part_of_a_batch(queue):
     queue("seq 1200 | ottla produce $T")
-    assert queue.take(2) + queue.take(1100) == [(str(number), 1) for number in range(1, 1103)]
+    # Only a file gets many records at a time.
+    taken = queue(f"{TAKE} -n 2 -f json > taken && {TAKE} -n 1100 -f json >> taken && cat taken").splitlines()
+    rows = [(row["value"], row["delivery_count"]) for row in map(json.loads, taken)]
+    assert rows == [(str(number), 1) for number in range(1, 1103)]
     assert queue.group("describe", "type", "members", "lag", "available", "in_flight") == ["share", 0, 98, 98, 0]
     queue(f"{TAKE} -n 98 -f json | ottla produce $T.copy -f json")
     assert queue(f"{TAKE} --timeout 0.2") == b""
@@ -98,6 +102,30 @@ def test_a_record_that_cannot_be_handed_over_stays_in_the_queue(queue, failure):
     queue("ottla produce $T one")
     queue(f"{TAKE} {failure}", status=1)
     assert queue.take(1) == [("one", 1)]
+
+
+def test_a_pipe_accepts_only_the_jobs_that_its_reader_has_taken(queue):
+    queue("seq 200 | ottla produce $T")
+    assert queue(f"{TAKE} | (read job; echo $job; sleep 1)") == b"1\n"
+    assert queue(f"{TAKE} | (sleep 1; head -n 2)") == b"2\n3\n"
+    queue(f"{TAKE} | (head -c 1 > /dev/null; sleep 0.2)")
+    assert queue.group("describe", "lag", "dead") == [197, 0]
+    assert queue.take(1) == [("4", 1)]
+
+
+def test_a_socket_that_is_closed_with_an_unread_job_does_not_accept_it(queue):
+    queue("ottla produce $T a b")
+    ours, theirs = socket.socketpair()
+    with theirs, queue.start(TAKE, stdout=theirs) as process:
+        with ours:
+            assert (ours.recv(100), ours.recv(100, socket.MSG_PEEK)) == (b"a\n", b"b\n")
+        process.wait(60)
+    assert queue.take(1) == [("b", 1)]
+
+
+def test_a_count_that_the_queue_cannot_fill_fails(queue):
+    queue("ottla produce $T a")
+    assert b"after 1 of 2 records" in queue(f"{TAKE} -n 2 --timeout 3", status=1)
 
 
 def test_options_that_contradict_a_queue_are_refused(queue):

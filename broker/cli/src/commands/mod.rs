@@ -6,6 +6,7 @@ pub(crate) mod cluster;
 pub(crate) mod completions;
 pub(crate) mod config;
 pub(crate) mod consume;
+pub(crate) mod coordinators;
 pub(crate) mod group;
 pub(crate) mod import;
 pub(crate) mod log_dump;

@@ -343,10 +343,24 @@ fn state_of(dir: &LogDir, report: Result<&BrokerReport, &ClientError>) -> String
 }
 
 async fn dirs(admin: &Admin, requested: Vec<i32>, output: &OutputArgs) -> anyhow::Result<()> {
-    let brokers = if requested.is_empty() { admin.client().broker_ids().await? } else { requested };
+    if !requested.is_empty() {
+        return print_dirs(admin, &requested, output).await;
+    }
+    let live = admin.client().broker_ids().await?;
+    print_dirs(admin, &live, output).await?;
+    // Kafka's metadata omits fenced brokers, which only a controller of Ottla can name.
+    if matches!(admin.check_metadata().await, Ok(MetadataState::Current)) {
+        let registered = admin.cluster_status().await?.brokers.into_iter().map(|broker| broker.id);
+        let fenced: Vec<_> = registered.filter(|id| !live.contains(id)).collect();
+        anyhow::ensure!(fenced.is_empty(), "the list lacks the fenced broker {}", output::ids(&fenced));
+    }
+    Ok(())
+}
+
+async fn print_dirs(admin: &Admin, brokers: &[i32], output: &OutputArgs) -> anyhow::Result<()> {
     let mut table = Table::new(&["BROKER", "DIRECTORY", "STATE", "REPLICAS", "BYTES", "FREE"]);
     let mut found = Vec::new();
-    for broker in brokers {
+    for &broker in brokers {
         let report = admin.broker_report(broker).await;
         for dir in admin.describe_log_dirs(broker, None).await? {
             let bytes: i64 = dir.replicas.iter().map(|replica| replica.bytes).sum();

@@ -1,6 +1,7 @@
 //! `ottla consume` prints records to stdout.
 
 mod exec;
+mod pipe;
 mod queue;
 mod render;
 
@@ -9,9 +10,10 @@ use crate::output::{self, note};
 use crate::progress::Progress;
 use crate::schemas::{SchemaArgs, WORKER};
 use crate::time;
-use anyhow::{Context, bail};
+use anyhow::{Context, bail, ensure};
 use clap::Args;
 use clap::builder::NonEmptyStringValueParser;
+use ottla_admin::text::abbreviate;
 use ottla_client::{Admin, Client, Consumer, ConsumerOptions, Isolation, OffsetSpec, Start};
 use ottla_decode::{self as decode, Formats, Side};
 use ottla_schemas::Reading;
@@ -42,6 +44,8 @@ On a terminal, control characters in records are escaped. A pipe or a file gets 
 
 /// A key or a value with a schema stays bytes if its JSON would be larger.
 const MAX_JSON_BYTES: usize = 256 << 20;
+const INTERRUPTED: &str = "interrupted";
+const TIMED_OUT: &str = "--timeout has passed";
 /// A share group decides these for all of its members.
 const POSITION_OPTIONS: [&str; 5] = ["partition", "from", "from_beginning", "until_end", "committed"];
 
@@ -67,7 +71,7 @@ pub(crate) struct ConsumeArgs {
     /// Exit on reaching the end offsets that the partitions had at startup.
     #[arg(short = 'e', long)]
     until_end: bool,
-    /// Exit if no record arrives for this many seconds.
+    /// Exit if no record arrives for this many seconds. The exit code is 1 if records remain, or --count is not reached.
     #[arg(long, value_name = "SECONDS", value_parser = seconds)]
     timeout: Option<Duration>,
     /// Output format: `text`, `json` or a template (see below).
@@ -113,7 +117,7 @@ pub(crate) struct ConsumeArgs {
     /// Skip aborted and open transactions (isolation.level=read_committed).
     #[arg(long)]
     committed: bool,
-    /// Take records from this share group, and accept each once it is printed.
+    /// Take records from this share group, and accept each once it is printed and, in a pipe, read.
     #[arg(long, value_name = "GROUP", value_parser = NonEmptyStringValueParser::new(), help_heading = "Queue",
         conflicts_with_all = POSITION_OPTIONS)]
     queue: Option<String>,
@@ -136,6 +140,14 @@ pub(crate) struct ConsumeArgs {
 impl ConsumeArgs {
     pub(crate) fn handles_signals(&self) -> bool {
         self.queue.is_some()
+    }
+
+    /// Fails if the command has ended for this `cause` with fewer records than `--count`.
+    fn ensure_count(&self, seen: u64, cause: &str) -> anyhow::Result<()> {
+        match self.max_messages {
+            Some(count) if seen < count => bail!("{cause} after {seen} of {count} records"),
+            _ => Ok(()),
+        }
     }
 
     async fn reading(&self) -> anyhow::Result<Reading> {
@@ -176,23 +188,22 @@ enum StartPosition {
 }
 
 fn from(text: &str) -> Result<StartPosition, String> {
-    let wrong = || "must be beginning, end, an offset, -N or @TIME".to_owned();
     if let Some(time) = text.strip_prefix('@') {
-        let ms = time::parse(time).map(|ms| ms.max(0)).or_else(|_| time.parse()).map_err(|_| wrong())?;
-        return Ok(StartPosition::At(Start::Timestamp(ms)));
+        return Ok(StartPosition::At(Start::Timestamp(time::parse_position(time)?)));
     }
     match (text, text.parse::<i64>()) {
         ("beginning" | "start" | "earliest", _) => Ok(StartPosition::At(Start::Beginning)),
         ("end" | "latest", _) => Ok(StartPosition::At(Start::End)),
         (_, Ok(offset @ 0..)) => Ok(StartPosition::At(Start::Offset(offset))),
         (_, Ok(negative)) => Ok(StartPosition::BeforeEnd(negative.saturating_neg())),
-        _ => Err(wrong()),
+        _ => Err("must be beginning, end, an offset, -N or @TIME".to_owned()),
     }
 }
 
 fn seconds(text: &str) -> Result<Duration, &'static str> {
-    let seconds = text.parse::<f64>().ok().filter(|seconds| !seconds.is_nan()).ok_or("must be a number")?;
-    Ok(Duration::from_secs_f64(seconds.clamp(0.0, 1e9)))
+    let seconds =
+        text.parse::<f64>().ok().filter(|seconds| *seconds >= 0.0).ok_or("must be a number of seconds")?;
+    Ok(Duration::from_secs_f64(seconds.min(1e9)))
 }
 
 pub(crate) async fn run(args: Box<ConsumeArgs>) -> anyhow::Result<()> {
@@ -215,7 +226,11 @@ pub(crate) async fn run(args: Box<ConsumeArgs>) -> anyhow::Result<()> {
     reader.assign(&client, &args, isolation).await?;
     let read = tokio::select! {
         read = reader.read(&args, &mut renderer) => read,
-        _ = tokio::signal::ctrl_c() => Ok(()),
+        _ = tokio::signal::ctrl_c() => if args.until_end {
+            Err(reader.unfinished(INTERRUPTED))
+        } else {
+            args.ensure_count(reader.seen, INTERRUPTED)
+        },
         () = output::closed() => return Ok(()),
     };
     read?;
@@ -227,7 +242,7 @@ pub(crate) async fn run(args: Box<ConsumeArgs>) -> anyhow::Result<()> {
 
 struct Reader {
     consumer: Consumer,
-    /// The end offsets at startup; empty without `--until-end`.
+    /// The end offsets at startup; empty without `--until-end` and `--timeout`.
     ends: BTreeMap<(String, i32), i64>,
     seen: u64,
     progress: Progress,
@@ -256,7 +271,8 @@ impl Reader {
             let indexes = if args.partition.is_empty() { &all } else { &args.partition };
             partitions.extend(indexes.iter().map(|index| TopicPartition::new(&topic, *index)));
         }
-        let ends = match (args.until_end, from) {
+        let needs_ends = args.until_end || args.timeout.is_some();
+        let ends = match (needs_ends, from) {
             (false, StartPosition::At(_)) => BTreeMap::new(),
             _ => admin.offsets(&partitions, OffsetSpec::Latest, isolation).await?,
         };
@@ -269,11 +285,28 @@ impl Reader {
                 }
             }
         }
-        if args.until_end {
+        if needs_ends {
             self.ends.extend(ends.into_iter().map(|(at, end)| ((at.topic, at.partition), end)));
         }
-        self.drop_finished();
+        if args.until_end {
+            self.drop_finished();
+        }
         Ok(())
+    }
+
+    /// Names the offsets that existed at startup and have not been fetched.
+    fn unread(&self) -> Vec<String> {
+        let unread = self.consumer.positions().filter_map(|(topic, partition, offset)| {
+            let end = *self.ends.get(&(topic.to_owned(), partition))?;
+            (offset < end).then(|| format!("offsets {offset} to {} of {topic}-{partition}", end - 1))
+        });
+        unread.collect()
+    }
+
+    fn unfinished(&self, cause: &str) -> anyhow::Error {
+        let unread = self.unread();
+        let rest = if unread.is_empty() { "the last records".to_owned() } else { abbreviate(&unread) };
+        anyhow::anyhow!("{cause} after {}; not read: {rest}", output::count(self.seen as usize, "record"))
     }
 
     /// Stops reading partitions whose end is reached.
@@ -299,12 +332,18 @@ impl Reader {
             }
             let wait = args.timeout.unwrap_or(Duration::from_secs(3600));
             let Some(fetched) = self.consumer.poll(wait).await? else {
-                if args.timeout.is_some() {
-                    break;
+                if args.timeout.is_none() {
+                    continue;
                 }
-                continue;
+                // A quota or a missing leader is as silent as the end of a log.
+                ensure!(self.unread().is_empty(), self.unfinished(TIMED_OUT));
+                return if args.until_end { Ok(()) } else { args.ensure_count(self.seen, TIMED_OUT) };
             };
-            let end = self.ends.get(&(fetched.topic.clone(), fetched.partition)).copied();
+            let end = self
+                .ends
+                .get(&(fetched.topic.clone(), fetched.partition))
+                .copied()
+                .filter(|_| args.until_end);
             for record in &fetched.records {
                 if args.max_messages.is_some_and(|max| self.seen >= max)
                     || end.is_some_and(|end| record.offset >= end)
@@ -318,7 +357,9 @@ impl Reader {
             out.flush()?;
             let seen = self.seen;
             self.progress.show(|| format!("{seen} records"));
-            self.drop_finished();
+            if args.until_end {
+                self.drop_finished();
+            }
         }
         Ok(out.flush()?)
     }
@@ -333,7 +374,8 @@ mod tests {
         assert_eq!(from("beginning"), Ok(StartPosition::At(Start::Beginning)));
         assert_eq!(from("12"), Ok(StartPosition::At(Start::Offset(12))));
         assert_eq!(from("-5"), Ok(StartPosition::BeforeEnd(5)));
-        assert_eq!(from("@1000"), Ok(StartPosition::At(Start::Timestamp(1000))));
+        assert_eq!(from("@0"), Ok(StartPosition::At(Start::Timestamp(0))));
+        assert!(from("@20270105").is_err());
         assert_eq!(from("@1970-01-02"), Ok(StartPosition::At(Start::Timestamp(86_400_000))));
         assert!(from("soon").is_err());
     }

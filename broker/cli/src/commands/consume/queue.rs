@@ -1,10 +1,14 @@
 //! `ottla consume --queue` takes records from a share group.
 //!
-//! A record is accepted only after it was flushed to stdout, or after its command succeeded. The first signal
-//! lets the current records finish, and the second abandons them. The consumer is closed in either case.
+//! A record is accepted only after it was flushed to stdout, or after its command succeeded. A pipe gets one record
+//! at a time, which is accepted once the reader has taken it, so a reader that buffers never has more than it asked for.
+//!
+//! The first signal lets the current records finish, and the second abandons them. The consumer is closed in either
+//! case.
 
+use super::pipe::Pipe;
 use super::render::Renderer;
-use super::{ConsumeArgs, exec};
+use super::{ConsumeArgs, INTERRUPTED, TIMED_OUT, exec};
 use crate::commands::group::share::hint_before_joining;
 use crate::exit::unless_stopped;
 use crate::output::{self, note};
@@ -15,14 +19,18 @@ use ottla_server::process::signals::StopSignals;
 use ottla_types::ErrorCode;
 use std::io::Write;
 use std::pin::pin;
+use std::sync::Arc;
 use std::time::Duration;
 
 const MAX_POLL_RECORDS: u64 = 500;
 
 pub(super) async fn run(args: &ConsumeArgs, group: &str, mut renderer: Renderer) -> anyhow::Result<()> {
+    let pipe = Pipe::of_stdout().context("stdout")?.map(Arc::new);
     let mut signals = StopSignals::install()?;
-    let Ok(consumer) = unless_stopped(&mut signals, join(args, group)).await else { return Ok(()) };
-    let mut worker = Worker { args, consumer: consumer?, signals, is_stopping: false, seen: 0 };
+    let Ok(consumer) = unless_stopped(&mut signals, join(args, group)).await else {
+        return args.ensure_count(0, INTERRUPTED);
+    };
+    let mut worker = Worker { args, consumer: consumer?, pipe, signals, is_stopping: false, seen: 0 };
     let worked = worker.work(&mut renderer).await;
     worker.consumer.close().await;
     if worked.is_ok() && !args.quiet {
@@ -45,6 +53,7 @@ async fn join(args: &ConsumeArgs, group: &str) -> anyhow::Result<ShareConsumer> 
 struct Worker<'a> {
     args: &'a ConsumeArgs,
     consumer: ShareConsumer,
+    pipe: Option<Arc<Pipe>>,
     signals: StopSignals,
     is_stopping: bool,
     seen: usize,
@@ -70,10 +79,16 @@ impl Worker<'_> {
     /// Returns `None` when the command should end.
     async fn acquire(&mut self) -> anyhow::Result<Option<Vec<AcquiredRecord>>> {
         let remaining = self.args.max_messages.unwrap_or(u64::MAX).saturating_sub(self.seen as u64);
+        let (args, seen) = (self.args, self.seen as u64);
+        let end = |cause| args.ensure_count(seen, cause).map(|()| None);
         if self.is_stopping || remaining == 0 {
-            return Ok(None);
+            return end(INTERRUPTED);
         }
-        let limit = if self.args.exec.is_some() { 1 } else { remaining.min(MAX_POLL_RECORDS) as u32 };
+        let limit = if self.args.exec.is_some() || self.pipe.is_some() {
+            1
+        } else {
+            remaining.min(MAX_POLL_RECORDS) as u32
+        };
         let poll = async {
             if self.seen == 0 {
                 // The creation of a group does not count towards --timeout.
@@ -83,9 +98,12 @@ impl Worker<'_> {
         };
         tokio::select! {
             biased;
-            () = self.signals.recv() => Ok(None),
+            () = self.signals.recv() => end(INTERRUPTED),
             () = output::closed() => Ok(None),
-            records = poll => Ok(Some(records?).filter(|records| !records.is_empty())),
+            records = poll => {
+                let records = records?;
+                if records.is_empty() { end(TIMED_OUT) } else { Ok(Some(records)) }
+            }
         }
     }
 
@@ -103,9 +121,12 @@ impl Worker<'_> {
         };
         self.while_locked(records, rendered).await??;
         // A slow reader must not block heartbeats and renewals.
+        let pipe = self.pipe.clone();
         let written = tokio::task::spawn_blocking(move || {
             let mut out = std::io::stdout().lock();
-            out.write_all(&bytes).and_then(|()| out.flush())
+            out.write_all(&bytes)?;
+            out.flush()?;
+            pipe.map_or(Ok(()), |pipe| pipe.wait_until_read())
         });
         self.while_locked(records, written).await???;
         self.acknowledge(records, AcknowledgeType::Accept).await

@@ -8,6 +8,7 @@ mod selection;
 pub(crate) mod share;
 pub(crate) mod share_summary;
 
+use super::coordinators;
 use crate::args::{ConnectArgs, OutputArgs};
 use crate::exit::failed_change;
 use crate::output::{self, Table, note};
@@ -15,6 +16,7 @@ use anyhow::bail;
 use clap::{Args, Subcommand};
 use ottla_admin::health::reports_of;
 use ottla_client::Admin;
+use ottla_types::OFFSETS_TOPIC;
 use serde_json::json;
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -103,6 +105,11 @@ pub(crate) async fn run(args: GroupArgs) -> anyhow::Result<()> {
 
 async fn list(args: ListArgs) -> anyhow::Result<()> {
     let admin = args.connect.admin().await?;
+    print_list(&admin, &args).await?;
+    coordinators::ensure_all_answered(&admin, OFFSETS_TOPIC, "groups").await
+}
+
+async fn print_list(admin: &Admin, args: &ListArgs) -> anyhow::Result<()> {
     let mut groups = admin.list_groups().await?;
     groups.retain(|group| {
         args.filter.as_ref().is_none_or(|text| group.id.contains(text.as_str()))
@@ -110,12 +117,12 @@ async fn list(args: ListArgs) -> anyhow::Result<()> {
     });
     let coordinators: BTreeSet<i32> = groups.iter().map(|group| group.coordinator).collect();
     let reports =
-        reports_of(&admin, coordinators).await.into_values().flatten().flat_map(|report| report.groups);
+        reports_of(admin, coordinators).await.into_values().flatten().flat_map(|report| report.groups);
     let mut stats: BTreeMap<_, _> = reports
         .map(|one| (one.group, [one.members.try_into().ok(), one.lag, one.lag_ms.map(|ms| ms / 1000)]))
         .collect();
     for group in groups.iter().filter(|group| group.kind.eq_ignore_ascii_case("share")) {
-        stats.insert(group.id.clone(), share::members_and_lag(&admin, &group.id).await);
+        stats.insert(group.id.clone(), share::members_and_lag(admin, &group.id).await);
     }
     let stats_of = |group: &str| stats.get(group).copied().unwrap_or_default();
     if args.output.is_json() {
@@ -176,6 +183,9 @@ async fn delete_offsets(args: DeleteOffsetsArgs) -> anyhow::Result<()> {
             args.group,
             output::shell_word(&args.group, "GROUP")
         );
+    }
+    if let Some(absent) = selection::first_absent(&args.topics, &chosen) {
+        bail!("group {:?} has no offset for {absent}, so nothing was deleted", args.group);
     }
     ottla_admin::reset::delete(&admin, &args.group, &chosen).await.map_err(failed_change)?;
     Ok(output::line(&format!("{}: {} deleted", args.group, output::count(chosen.len(), "offset")))?)

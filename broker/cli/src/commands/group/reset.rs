@@ -53,7 +53,7 @@ pub(crate) struct ResetArgs {
     #[arg(long, value_name = "OFFSET", help_heading = "Target")]
     to_offset: Option<i64>,
     /// Reset to the first record at or after this time, such as 2026-11-22T20:15:00Z.
-    #[arg(long, value_name = "TIME", value_parser = time::parse, help_heading = "Target")]
+    #[arg(long, value_name = "TIME", value_parser = time::parse_position, help_heading = "Target")]
     to_datetime: Option<i64>,
     /// Reset to this long before now, such as 12h, 7d or PT12H.
     #[arg(long, value_name = "DURATION", value_parser = time::parse_duration, help_heading = "Target")]
@@ -129,6 +129,9 @@ async fn wanted(
             .retain(|at, _| args.topics.is_empty() || args.topics.iter().any(|selection| selection.has(at)));
         if offsets.is_empty() {
             bail!("{} has none of the partitions of --topic", path.display());
+        }
+        if let Some(absent) = selection::first_absent(&args.topics, &offsets) {
+            bail!("{} has no offset for {absent}", path.display());
         }
         return Ok(offsets.into_iter().map(|(at, offset)| (at, Target::Offset(offset))).collect());
     }

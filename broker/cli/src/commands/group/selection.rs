@@ -1,6 +1,7 @@
 //! Parses the `--topic` argument of the offset commands.
 
 use ottla_types::TopicPartition;
+use std::collections::BTreeMap;
 
 /// A topic, or some of its partitions.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -14,6 +15,18 @@ impl Selection {
     pub(super) fn has(&self, at: &TopicPartition) -> bool {
         self.topic == at.topic && (self.partitions.is_empty() || self.partitions.contains(&at.partition))
     }
+}
+
+/// Names a selected topic or partition that `offsets` lacks.
+pub(super) fn first_absent(
+    selections: &[Selection],
+    offsets: &BTreeMap<TopicPartition, i64>,
+) -> Option<String> {
+    selections.iter().find_map(|Selection { topic, partitions }| {
+        let mut named = partitions.iter().map(|index| TopicPartition::new(topic, *index));
+        let absent = named.find(|at| !offsets.contains_key(at)).map(|at| at.to_string());
+        absent.or_else(|| offsets.keys().all(|at| at.topic != *topic).then(|| format!("topic {topic:?}")))
+    })
 }
 
 /// Parses `TOPIC` or `TOPIC:0,1`.

@@ -28,16 +28,14 @@ pub(super) async fn describe(
     args: &OutputArgs,
 ) -> anyhow::Result<()> {
     let summary = Summary::read(admin, group.clone()).await?;
-    for (at, offset) in &summary.lag.offsets {
-        if let Err(error) = offset {
-            note!("warning: {at} is not counted: {error}");
-        }
-    }
     if args.is_json() {
-        return Ok(output::json(&summary.as_json())?);
+        output::json(&summary.as_json())?;
+    } else {
+        summary.print()?;
+        hint_about_skipped_records(admin, &group.id, &summary.lag).await;
     }
-    summary.print()?;
-    hint_about_skipped_records(admin, &group.id, &summary.lag).await;
+    let uncounted: Vec<_> = summary.uncounted().collect();
+    ensure!(uncounted.is_empty(), uncounted.join("\n       "));
     Ok(())
 }
 

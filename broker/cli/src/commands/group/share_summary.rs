@@ -5,11 +5,15 @@ use crate::output::{self, Table, note};
 use crate::time::format_duration;
 use ottla_admin::lag::{self, QueueLag};
 use ottla_admin::text::abbreviate;
-use ottla_client::{Admin, ClientError, DueJobs, GroupDescription, QueueStatus, ShareOffset};
-use ottla_types::TopicPartition;
+use ottla_client::{Admin, ApiError, ClientError, DueJobs, GroupDescription, QueueStatus, ShareOffset};
+use ottla_types::{ErrorCode, TopicPartition};
 use serde_json::{Value, json};
 use std::collections::BTreeMap;
+use std::time::{Duration, Instant};
 
+/// A partition that is being created or changes its leader can be counted within this time.
+const LEADER_WAIT: Duration = Duration::from_secs(2);
+const RETRY_INTERVAL: Duration = Duration::from_millis(100);
 const UNKNOWN: &str = "unknown";
 
 /// The figures of a partition or of the whole group.
@@ -77,6 +81,12 @@ impl Figures {
     }
 }
 
+/// A deleted topic has no jobs to count.
+fn failures(lag: &QueueLag) -> impl Iterator<Item = (&TopicPartition, &ApiError)> {
+    let failed = lag.offsets.iter().filter_map(|(at, offset)| Some((at, offset.as_ref().err()?)));
+    failed.filter(|(_, error)| error.code != ErrorCode::UnknownTopicOrPartition)
+}
+
 pub(crate) struct Summary {
     pub(crate) group: GroupDescription,
     pub(crate) lag: QueueLag,
@@ -85,9 +95,19 @@ pub(crate) struct Summary {
 
 impl Summary {
     pub(crate) async fn read(admin: &Admin, group: GroupDescription) -> Result<Self, ClientError> {
-        let lag = lag::of_queue(admin, &group).await?;
+        let deadline = Instant::now() + LEADER_WAIT;
+        let mut lag = lag::of_queue(admin, &group).await?;
+        while failures(&lag).any(|(_, error)| error.code.is_retriable()) && Instant::now() < deadline {
+            tokio::time::sleep(RETRY_INTERVAL).await;
+            lag = lag::of_queue(admin, &group).await?;
+        }
         let status = admin.queue_status(&group.id).await?;
         Ok(Self { group, lag, status })
+    }
+
+    /// A sentence for each partition that the totals lack.
+    pub(crate) fn uncounted(&self) -> impl Iterator<Item = String> {
+        failures(&self.lag).map(|(at, error)| format!("{}: {at} is not counted: {error}", self.group.id))
     }
 
     /// A sum that lacks a partition is a positive lower bound, or absent.

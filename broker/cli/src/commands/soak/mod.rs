@@ -86,8 +86,11 @@ pub(crate) async fn run(args: SoakArgs) -> anyhow::Result<()> {
     let Soak { ledger, run, .. } = soak;
     let violations =
         unless_stopped(&mut signals, verify::read_back(&client, &args.topic, &run, &ledger)).await??;
+    let mut deleted = Ok(());
     if args.delete {
-        Admin::new(client).delete_topics(std::slice::from_ref(&args.topic)).await?;
+        for (topic, result) in Admin::new(client).delete_topics(std::slice::from_ref(&args.topic)).await? {
+            deleted = result.map_err(|error| anyhow::anyhow!("cannot delete {topic}: {error}"));
+        }
     }
     let mut stats = ledger.stats();
     let failures = ledger.failed() + violations.failures();
@@ -99,7 +102,7 @@ pub(crate) async fn run(args: SoakArgs) -> anyhow::Result<()> {
     if failures > 0 {
         bail!("{} sends failed; {violations}", ledger.failed());
     }
-    Ok(())
+    deleted
 }
 
 /// Repeats [`try_start`] until it succeeds or the startup timeout has passed.

@@ -35,12 +35,13 @@ pub(crate) struct AbortArgs {
 
 pub(super) async fn find(args: FindArgs) -> anyhow::Result<()> {
     let admin = Admin::confirmed(args.connect.connect().await?).await?;
-    let hanging = hanging_among(&admin, args.scope.producers(&admin).await?).await?;
+    let (producers, leaderless) = args.scope.producers(&admin).await?;
+    let hanging = hanging_among(&admin, producers).await?;
     producers::print(&hanging, &args.output, "no hanging transactions in the topics that you may describe")?;
     if !hanging.is_empty() && !args.output.is_json() {
         note!("end each with `ottla transaction abort --topic TOPIC --partition N --start-offset OFFSET`");
     }
-    Ok(())
+    leaderless.ensure_none()
 }
 
 pub(super) async fn abort(args: AbortArgs) -> anyhow::Result<()> {

@@ -3,12 +3,14 @@
 mod hanging;
 mod producers;
 
+use super::coordinators;
 use crate::args::{ConnectArgs, OutputArgs};
 use crate::output::{self, Table, note};
 use crate::time;
 use clap::{Args, Subcommand};
 use ottla_admin::transactions::{self, is_open};
 use ottla_client::{Admin, TransactionFilter};
+use ottla_types::TRANSACTIONS_TOPIC;
 use serde_json::json;
 
 const EXAMPLES: &str = "\
@@ -95,11 +97,17 @@ pub(crate) async fn run(args: TransactionArgs) -> anyhow::Result<()> {
 }
 
 async fn list(args: ListArgs) -> anyhow::Result<()> {
+    let admin = args.connect.admin().await?;
+    print_list(&admin, &args).await?;
+    coordinators::ensure_all_answered(&admin, TRANSACTIONS_TOPIC, "transactions").await
+}
+
+async fn print_list(admin: &Admin, args: &ListArgs) -> anyhow::Result<()> {
     // Brokers compare state names exactly, and measure the duration of finished transactions too.
     let is_selected = |state: &&str| args.state.iter().any(|name| name.eq_ignore_ascii_case(state));
     let states = STATES.into_iter().filter(is_selected).map(str::to_owned).collect();
     let filter = TransactionFilter { states, min_duration_ms: args.open_for, ..TransactionFilter::default() };
-    let mut listings = args.connect.admin().await?.list_transactions(&filter).await?;
+    let mut listings = admin.list_transactions(&filter).await?;
     listings.retain(|listed| {
         args.filter.as_ref().is_none_or(|text| listed.transactional_id.contains(text.as_str()))
             && (args.open_for.is_none() || is_open(&listed.state))

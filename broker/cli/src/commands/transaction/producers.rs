@@ -5,6 +5,7 @@ use crate::output::{self, Table, note};
 use crate::time;
 use anyhow::{Context, ensure};
 use clap::Args;
+use ottla_admin::text::abbreviate;
 use ottla_client::{Admin, ProducerState};
 use ottla_types::TopicPartition;
 use serde_json::json;
@@ -34,9 +35,19 @@ pub(super) struct Scope {
     broker: Option<i32>,
 }
 
+/// The selected partitions that could not be examined.
+pub(super) struct Leaderless(Vec<String>);
+
+impl Leaderless {
+    pub(super) fn ensure_none(&self) -> anyhow::Result<()> {
+        ensure!(self.0.is_empty(), "not examined for lack of a leader: {}", abbreviate(&self.0));
+        Ok(())
+    }
+}
+
 impl Scope {
-    /// Returns the producers of the selected partitions, and warns about partitions without a leader.
-    pub(super) async fn producers(&self, admin: &Admin) -> anyhow::Result<Vec<ProducerState>> {
+    /// Returns the producers of the selected partitions that have a leader.
+    pub(super) async fn producers(&self, admin: &Admin) -> anyhow::Result<(Vec<ProducerState>, Leaderless)> {
         let topics = match &self.topic {
             None => admin.list_topics().await?,
             Some(name) => {
@@ -50,6 +61,7 @@ impl Scope {
             ensure!(all.any(|it| it.replicas.contains(&broker)), "broker {broker} has no replica to examine");
         }
         let mut partitions = BTreeSet::new();
+        let mut leaderless = Vec::new();
         for topic in &topics {
             if let Some(index) = self.partition {
                 let exists = topic.partitions.iter().any(|partition| partition.index == index);
@@ -62,19 +74,20 @@ impl Scope {
             for partition in selected {
                 let at = TopicPartition::new(&topic.name, partition.index);
                 if partition.leader < 0 {
-                    note!("warning: {at} has no leader and is not examined");
+                    leaderless.push(at.to_string());
                 } else {
                     partitions.insert(at);
                 }
             }
         }
-        Ok(admin.describe_producers(&partitions).await?)
+        Ok((admin.describe_producers(&partitions).await?, Leaderless(leaderless)))
     }
 }
 
 pub(super) async fn run(args: DescribeProducersArgs) -> anyhow::Result<()> {
-    let producers = args.scope.producers(&args.connect.admin().await?).await?;
-    Ok(print(&producers, &args.output, "no producers")?)
+    let (producers, leaderless) = args.scope.producers(&args.connect.admin().await?).await?;
+    print(&producers, &args.output, "no producers")?;
+    leaderless.ensure_none()
 }
 
 /// Prints the producers, or `if_empty` in place of an empty table.
