@@ -1,12 +1,13 @@
 //! `ottla queue list` shows the totals of each share group.
 
 use crate::args::{ConnectArgs, OutputArgs};
+use crate::commands::coordinators;
 use crate::commands::group::share_summary::Summary;
 use crate::output::{self, Table, note};
 use anyhow::ensure;
 use clap::Args;
 use ottla_client::{Admin, ClientError};
-use ottla_types::ErrorCode;
+use ottla_types::{ErrorCode, OFFSETS_TOPIC};
 use std::collections::BTreeSet;
 
 #[derive(Debug, Args)]
@@ -41,8 +42,9 @@ pub(super) async fn run(args: ListArgs) -> anyhow::Result<()> {
     } else {
         print(&queues)?;
     }
+    failures.extend(queues.iter().flat_map(Summary::uncounted));
     ensure!(failures.is_empty(), "{}", failures.join("\n       "));
-    Ok(())
+    coordinators::ensure_all_answered(&admin, OFFSETS_TOPIC, "queues").await
 }
 
 async fn read(admin: &Admin, name: &str) -> Result<Summary, ClientError> {
