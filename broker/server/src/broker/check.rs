@@ -28,6 +28,7 @@ pub fn check(sources: &Sources) -> Checked {
                 .map_err(|error| settings.problem("ottla.log.level", error.to_string())),
         );
         errors.note(crate::authentication::check(config, clock));
+        errors.note(config.check_message_size(&FsDisk));
         errors.note(check_dirs(settings, &config.data_dirs()));
         for dir in config.data_dirs() {
             if let Ok(Some(Ok(meta))) = MetaProperties::read(&FsDisk, &dir)

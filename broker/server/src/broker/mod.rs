@@ -120,6 +120,7 @@ impl Broker {
         config.warnings().iter().for_each(|warning| tracing::warn!("{warning}"));
         ottla_runtime::hand_off();
         refuse_wrong_dirs(&config, &host)?;
+        config.check_message_size(&*host.disk)?;
         let partition_dirs = config.log_dirs.clone();
         let config = with_metadata_dir_first(config, &*host.disk);
         let (host, activities) = watch_disks(&config, host);

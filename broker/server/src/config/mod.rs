@@ -28,6 +28,7 @@ mod listener_roles;
 mod listener_settings;
 mod loader;
 mod memory;
+pub(crate) mod message_size;
 mod oauth;
 mod properties;
 mod protections;

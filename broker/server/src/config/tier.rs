@@ -13,7 +13,7 @@ const ENDPOINT: &str = "ottla.tier.endpoint";
 const REGION: &str = "ottla.tier.region";
 const CREDENTIALS: &str = "ottla.tier.credentials.dir";
 const CA_FILE: &str = "ottla.tier.ca.file";
-const RESTORE: &str = "ottla.tier.restore.pending";
+pub(super) const RESTORE: &str = "ottla.tier.restore.pending";
 pub(super) const KAFKA_SWITCH: &str = "remote.log.storage.system.enable";
 
 /// Returns `None` without a bucket.

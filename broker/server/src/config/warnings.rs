@@ -61,6 +61,7 @@ impl BrokerConfig {
         if settings.former.contains_key(ZOOKEEPER) && self.quorum.is_empty() {
             warnings.push(format!("this broker forms a cluster of its own. {QUORUM_ADVICE}"));
         }
+        warnings.extend(self.unreceivable_in_file().map(|reason| format!("message.max.bytes {reason}")));
         warnings.extend(self.java_warnings());
         warnings.extend(self.access_warnings());
         warnings.extend(self.console.as_ref().and_then(super::ConsoleConfig::warning));

@@ -1,5 +1,6 @@
 //! AlterConfigs (key 33): the legacy API that replaces all settings of a resource.
 
+use super::message_size;
 use super::resources::{self, Alterations, BROKER_LOGGER};
 use crate::api::Context;
 use crate::api::errors::WithResult;
@@ -18,7 +19,8 @@ pub async fn handle(context: &Context, request: AlterConfigsRequest) -> AlterCon
         let key = (item.resource_type, item.resource_name.clone());
         let values = item.configs.iter().map(|config| (&*config.name, config.value.as_deref()));
         if let Err(error) = resources::authorize(context, Operation::AlterConfigs, key.0, &key.1)
-            .and_then(|()| resources::authorize_queue(context, &key, values))
+            .and_then(|()| resources::authorize_queue(context, &key, values.clone()))
+            .and_then(|()| message_size::check(context, key.0.into(), &key.1, values))
         {
             alterations.complete(key, Err(error));
         } else if item.resource_type == BROKER_LOGGER {

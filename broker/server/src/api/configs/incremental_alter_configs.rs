@@ -1,5 +1,6 @@
 //! IncrementalAlterConfigs (key 44, KIP-339): changes individual settings.
 
+use super::message_size;
 use super::resources::{self, Alterations, BROKER_LOGGER, ResourceKey};
 use crate::api::Context;
 use crate::api::errors::WithResult;
@@ -23,7 +24,8 @@ pub async fn handle(
         let key = (item.resource_type, item.resource_name.clone());
         let values = item.configs.iter().map(|config| (&*config.name, config.value.as_deref()));
         let authorized = resources::authorize(context, Operation::AlterConfigs, key.0, &key.1)
-            .and_then(|()| resources::authorize_queue(context, &key, values));
+            .and_then(|()| resources::authorize_queue(context, &key, values.clone()))
+            .and_then(|()| message_size::check(context, key.0.into(), &key.1, values));
         match authorized.and_then(|()| item.configs.iter().map(change).collect::<Result<Vec<_>, _>>()) {
             Err(error) => alterations.complete(key, Err(error)),
             Ok(changes) if item.resource_type == BROKER_LOGGER => {

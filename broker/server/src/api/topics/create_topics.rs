@@ -1,10 +1,12 @@
 //! CreateTopics (key 19): creates topics through the controller.
 
 use crate::api::Context;
+use crate::api::configs::message_size;
 use kafka_protocol::messages::create_topics_request::CreatableTopic;
 use kafka_protocol::messages::create_topics_response::CreatableTopicResult;
 use kafka_protocol::messages::{CreateTopicsRequest, CreateTopicsResponse, TopicName};
 use ottla_core::controller::{ApiError, Assignment, CreateTopic, CreatedTopic, Reply, Request};
+use ottla_core::metadata::ConfigResourceKind;
 use ottla_protocol::StrBytes;
 use ottla_types::acl::{Operation, Resource};
 use ottla_types::{BrokerId, ErrorCode};
@@ -21,6 +23,7 @@ pub async fn handle(context: &Context, mut request: CreateTopicsRequest) -> Crea
     } else {
         super::take_unauthorized(context, Operation::Create, &mut request.topics, |topic| &topic.name)
     };
+    denied.extend(take_unreceivable(context, &mut request.topics));
     let mut names: Vec<String> = request.topics.iter().map(|topic| topic.name.to_string()).collect();
     let reserved = context.broker.mirrors.reserved_topics(&names).await;
     names.retain(|name| !reserved.contains_key(name));
@@ -52,6 +55,25 @@ pub async fn handle(context: &Context, mut request: CreateTopicsRequest) -> Crea
         topic
     });
     CreateTopicsResponse::default().with_topics(results.collect())
+}
+
+/// Removes the new topics whose batches this broker could not receive. An existing topic keeps its usual error.
+fn take_unreceivable(
+    context: &Context,
+    topics: &mut Vec<CreatableTopic>,
+) -> Vec<(String, Result<CreatedTopic, ApiError>)> {
+    let mut refused = Vec::new();
+    topics.retain(|topic| {
+        let values = topic.configs.iter().map(|config| (&*config.name, config.value.as_deref()));
+        match message_size::check(context, ConfigResourceKind::Topic.id(), &topic.name, values) {
+            Err(error) if context.image().topic_by_name(&topic.name).is_none() => {
+                refused.push((topic.name.to_string(), Err(error)));
+                false
+            }
+            _ => true,
+        }
+    });
+    refused
 }
 
 fn failed(names: Vec<String>, error: ErrorCode) -> Vec<(String, Result<CreatedTopic, ApiError>)> {
