@@ -6,6 +6,7 @@ mod hidden;
 mod limits;
 mod mirrors;
 mod placement;
+mod request_size;
 mod security;
 mod storage;
 mod tier;
@@ -192,6 +193,7 @@ pub async fn check(admin: Admin, max_lag_seconds: Option<u32>) -> Result<Finding
     findings.add_groups(&reports, lag_limit);
     findings.add_hidden(&reports, lag_limit);
     findings.add_near_limits(&reports);
+    findings.add_request_sizes(&reports);
     findings.add_tiers(&reports);
     findings.add_possible_losses(&reports);
     findings.add_tolerance(admin.tolerance().await);

@@ -85,6 +85,9 @@ pub struct BrokerReport {
     pub ineffective_acls: String,
     /// The limits that it has nearly used up, or at which it has recently refused something.
     pub near_limits: Vec<NearLimit>,
+    /// `None` unless a topic or a client exceeds the size of its requests.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub request_limit: Option<RequestLimit>,
     /// `None` if it has no bucket.
     pub tier: Option<TierReport>,
     /// The findings that the other fields leave out, because the client may not describe their groups or topics.
@@ -103,6 +106,17 @@ pub struct NearLimit {
     /// The limit is reached, and makes clients fail.
     pub fails_clients: bool,
     pub remedy: String,
+}
+
+/// The largest request that a broker receives, and what exceeds it.
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(default)]
+pub struct RequestLimit {
+    pub max_bytes: usize,
+    /// Some of the topics whose `max.message.bytes` is higher; empty if there are none.
+    pub topics: String,
+    /// The size of a request that was refused within the last minutes.
+    pub refused_bytes: Option<usize>,
 }
 
 /// The findings of a broker in the groups and topics whose names it may not tell the client.

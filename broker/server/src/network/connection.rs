@@ -153,6 +153,11 @@ impl Connection {
             Ok(()) => poll_fn(|cx| self.poll(cx)).await,
             Err(error) => error.into(),
         };
+        if let Disconnect::Length(bad) = &end
+            && let Some(bytes) = self.reader.oversized_bytes(*bad)
+        {
+            *self.shared.registry.oversized.lock() = Some((Instant::now(), bytes));
+        }
         self.slots.clear();
         self.handler_state = None;
         self.info.close_reason.get_or_init(|| end.reason());

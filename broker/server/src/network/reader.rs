@@ -279,6 +279,11 @@ impl FrameReader {
         self.progress
     }
 
+    /// The length of a refused request, if it is from a client that has logged in and has spoken Kafka's protocol.
+    pub(crate) fn oversized_bytes(&self, bad: BadLength) -> Option<usize> {
+        usize::try_from(bad.length).ok().filter(|_| self.progress > 0 && self.sasl_limit_bytes.is_none())
+    }
+
     fn head_length(&self) -> Result<Option<usize>, BadLength> {
         let Some(prefix) = self.chunk.first_chunk::<4>() else { return Ok(None) };
         let length = i32::from_be_bytes(*prefix);

@@ -70,6 +70,8 @@ pub(crate) struct Entry {
 pub(crate) struct Registry {
     entries: Mutex<Entries>,
     open: AtomicUsize,
+    /// The time and the length of the last request that was too large.
+    pub(super) oversized: Mutex<Option<(Instant, usize)>>,
     draining: AtomicU8,
     coarse_ms: AtomicU64,
     origin: Instant,
@@ -101,6 +103,12 @@ pub struct Connections(pub(super) Weak<Registry>);
 impl Connections {
     pub fn count(&self) -> usize {
         self.0.upgrade().map_or(0, |registry| registry.open_connections())
+    }
+
+    /// The length of a request that was refused for its size within this `time`.
+    pub fn oversized_bytes(&self, time: std::time::Duration) -> Option<usize> {
+        let (at, bytes) = (*self.0.upgrade()?.oversized.lock())?;
+        (at.elapsed() < time).then_some(bytes)
     }
 
     pub fn select(&self, is_selected: impl Fn(&ConnectionInfo) -> bool) -> Vec<Arc<ConnectionInfo>> {
@@ -169,6 +177,7 @@ impl Registry {
         Self {
             entries: Mutex::default(),
             open: AtomicUsize::new(0),
+            oversized: Mutex::default(),
             draining: AtomicU8::new(0),
             coarse_ms: AtomicU64::new(0),
             origin: Instant::now(),

@@ -5,13 +5,17 @@ use crate::api::Context;
 use crate::process::blocking;
 use crate::replicas::topic_settings::is_cleanup_paused;
 use ottla_core::diagnostics::Examples;
-use ottla_protocol::cluster_admin::{BrokerReport, MetadataState};
+use ottla_protocol::cluster_admin::{BrokerReport, MetadataState, RequestLimit};
 use ottla_types::acl::{Acl, Operation, Resource};
+use ottla_types::topic_key;
 use std::fmt::Display;
 use std::sync::atomic::Ordering;
+use std::time::Duration;
 
 /// The most groups whose failing dead letters one report names.
 const MAX_FAILING_QUEUES: usize = 20;
+/// A request that was too large is reported for this long, so that its producer has time to give up.
+const OVERSIZED_MEMORY: Duration = Duration::from_secs(300);
 
 /// A hung disk also keeps a broker from applying the controller's confirmation, and is then the better reason.
 pub(super) async fn check_metadata(context: &Context) -> MetadataState {
@@ -60,6 +64,7 @@ pub(super) async fn describe_broker(context: &Context) -> BrokerReport {
     report.is_cleanup_paused = is_cleanup_paused(&context.image(), &broker.config);
     report.tier = broker.tier.as_ref().map(|tier| tier.report(|topic| context.may_describe_topic(topic)));
     report.near_limits = broker.limits.near();
+    report.request_limit = request_limit(context);
     report.tls_problems = broker.authenticator.tls_problems();
     report.listeners_without_signing_keys = broker.authenticator.listeners_without_signing_keys();
     report.listeners_with_stale_signing_keys = broker.authenticator.listeners_with_stale_signing_keys();
@@ -88,6 +93,25 @@ pub(super) async fn describe_broker(context: &Context) -> BrokerReport {
     let ages_ms = losses.iter().map(|(_, at_ms)| broker.clock.now_ms().saturating_sub(*at_ms));
     report.possible_loss_age_ms = ages_ms.min().unwrap_or(0);
     report
+}
+
+fn request_limit(context: &Context) -> Option<RequestLimit> {
+    let (broker, image) = (&context.broker, context.image());
+    let mut topics = Examples::default();
+    for topic in image.topics().values() {
+        let key = topic_key!("max.message.bytes");
+        let batch_bytes = image.topic_config(&topic.name, key, broker.id(), &broker.config.static_settings);
+        if broker.config.unreceivable(batch_bytes).is_some() {
+            let is_visible = context.may_describe_topic(&topic.name);
+            topics.add(|| if is_visible { topic.name.to_string() } else { "a hidden topic".to_owned() });
+        }
+    }
+    let limit = RequestLimit {
+        max_bytes: broker.config.memory.frame_bytes(),
+        topics: topics.to_string(),
+        refused_bytes: broker.connections.oversized_bytes(OVERSIZED_MEMORY),
+    };
+    (!limit.topics.is_empty() || limit.refused_bytes.is_some()).then_some(limit)
 }
 
 fn hide_groups(report: &mut BrokerReport, is_visible: impl Fn(&str) -> bool) {
