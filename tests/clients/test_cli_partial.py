@@ -51,3 +51,12 @@ def test_a_list_that_lacks_the_share_of_a_broker_fails(tmp_path):
         assert b"lacks the groups in 1 partition" in shell("ottla group list", status=1)
         assert b"fenced broker 3" in shell("ottla cluster dirs", status=1)
         assert b"lack of a leader: t-" in shell("ottla transaction describe-producers -t t", status=1)
+
+
+def test_the_counts_of_a_queue_fail_if_they_lack_a_partition(tmp_path):
+    with Cluster(3, {"offsets.topic.num.partitions": 1, "share.coordinator.state.topic.num.partitions": 1}) as cluster:
+        shell = Shell(tmp_path, cluster.brokers[1].bootstrap)
+        shell("ottla topic create q -p 3 --replication-factor 1 && ottla queue create q && ottla queue describe q")
+        cluster.brokers[3].stop()
+        for command in ["describe q", "list"]:
+            assert b"is not counted: " in shell(f"ottla queue {command}", status=1)

@@ -214,6 +214,16 @@ def test_verify_fails_until_the_copy_has_all_that_it_was_asked_to_copy(pair):
         pair("ottla mirror verify old")
 
 
+def test_a_copy_of_a_log_whose_start_was_compacted_away_is_complete(pair):
+    pair("ottla topic create orders $S -c cleanup.policy=compact -c segment.ms=1 -c min.cleanable.dirty.ratio=0")
+
+    def first_offset():
+        return pair("ottla produce orders $S -k a 1 && ottla consume orders $S --from-beginning -n 1 -f %o")
+
+    eventually(lambda: int(first_offset()) > 1, 60)
+    pair("ottla mirror create old --mirror-config old.properties && ottla mirror start old && ottla mirror verify old")
+
+
 def test_a_name_selects_only_itself_and_a_time_needs_its_unit(pair):
     pair("ottla topic create orders.eu orders-eu $S")
     pair.copy()
@@ -314,6 +324,13 @@ def test_copy_back_continues_after_a_failure_and_translates_every_offset(pair):
         pair(f"cmp <({read}) <({read} $S)")
     with Client(pair.source.bootstrap) as client:
         assert {offset: client.committed(f"at-{offset}", "orders") for offset in translations} == translations
+
+
+def test_copy_back_fails_for_records_that_were_deleted_before_they_returned(pair):
+    pair.copy()
+    pair(f"{PROMOTE} && ottla produce orders 4 5 && ottla topic trim orders --before 4")
+    assert "records that were deleted here in orders-0" in pair("ottla mirror copy-back old", status=1)
+    assert pair("ottla consume orders $S --from 3 -e") == "5\n"
 
 
 def test_a_fence_that_would_lock_out_kafkas_readers_is_refused(new_pair):
