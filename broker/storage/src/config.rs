@@ -17,6 +17,8 @@ pub struct LogConfig {
     pub index_interval_bytes: u32,
     /// `retention.ms`, or -1 for no limit.
     pub retention_ms: i64,
+    /// `ottla.retention.arrival.enable`; see [`crate::Log::arrival_before`].
+    pub counts_arrival: bool,
     /// `retention.bytes`, or -1 for no limit.
     pub retention_bytes: i64,
     /// `ottla.retention.unfinished.bytes`; see [`crate::Log::cleanup_limit`].
@@ -65,6 +67,7 @@ impl Default for LogConfig {
             segment_index_bytes: 10 << 20,
             index_interval_bytes: 4_096,
             retention_ms: 7 * 24 * 3_600 * 1_000,
+            counts_arrival: false,
             retention_bytes: -1,
             unfinished_bytes: 0,
             delete: true,

@@ -38,6 +38,8 @@ pub(crate) const BOUNDS: &str = ".ottla_bounds.";
 /// The prefix of the empty file whose name records the tier id and the log start offset of a tiered log, and the end
 /// of any loss in its bucket.
 pub(crate) const TIER: &str = ".ottla_tier.";
+/// The prefix of an empty file whose name records an offset, and when its record arrived with an older timestamp.
+pub(crate) const ARRIVAL: &str = ".ottla_arrival.";
 /// The directory, within a log directory, for objects that were read from the bucket.
 pub const TIER_CACHE_DIR: &str = ".ottla_tier_cache";
 /// The prefix of an empty file that is named after the base offset of a damaged segment.

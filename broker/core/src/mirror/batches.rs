@@ -53,6 +53,8 @@ pub struct Append {
     pub first_gap: Option<Offset>,
     /// True if the first batch ends a range that the source has deleted, possibly with transaction markers.
     pub skips_deleted: bool,
+    /// The time from which the source counts the retention of the records, if their timestamps are older.
+    pub arrival_ms: Option<TimestampMs>,
 }
 
 fn corrupt(offset: Offset, reason: impl std::fmt::Display) -> Objection {

@@ -70,12 +70,17 @@ pub struct PartitionData {
     pub purged_offset: Option<i64>,
     /// Sent to the followers of a tiered partition only (v12+).
     pub tiered: Option<Tiered>,
+    /// Sent with records to followers and mirrors: retention takes them to be no older than this time (v12+).
+    pub arrival_ms: Option<i64>,
     pub records: Records,
 }
 
 impl PartitionData {
     /// The tag of `purged_offset`, which is an Ottla extension.
     pub const PURGED_OFFSET_TAG: i32 = Replicated::TAG + 1;
+    /// The tag of `arrival_ms`, which is an Ottla extension. A mirror asks for it with an empty field of the same tag at
+    /// the top level of its request.
+    pub const ARRIVAL_TAG: i32 = Replicated::TAG + 3;
 
     /// A partition response with no records and unknown offsets.
     #[must_use]
@@ -93,6 +98,7 @@ impl PartitionData {
             replicated: None,
             purged_offset: None,
             tiered: None,
+            arrival_ms: None,
             records: Records::Empty,
         }
     }
@@ -384,7 +390,8 @@ fn put_partition_tags(out: &mut impl Sink, partition: &PartitionData) {
     out.varint(
         tags + usize::from(partition.replicated.is_some())
             + usize::from(partition.purged_offset.is_some())
-            + usize::from(partition.tiered.is_some()),
+            + usize::from(partition.tiered.is_some())
+            + usize::from(partition.arrival_ms.is_some()),
     );
     if let Some(end) = partition.diverging_epoch {
         out.varint(0);
@@ -418,6 +425,11 @@ fn put_partition_tags(out: &mut impl Sink, partition: &PartitionData) {
         out.i64(tiered.offset);
         out.i64(tiered.lost_end_offset.unwrap_or(-1));
         out.i32(tiered.confirmed_epoch);
+    }
+    if let Some(time_ms) = partition.arrival_ms {
+        out.varint(PartitionData::ARRIVAL_TAG as usize);
+        out.varint(8);
+        out.i64(time_ms);
     }
 }
 

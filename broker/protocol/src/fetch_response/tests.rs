@@ -43,6 +43,7 @@ fn partitions() -> impl Strategy<Value = PartitionData> {
                 confirmed_epoch: 8,
             }),
             purged_offset: extras.1.map(|_| offsets.0),
+            arrival_ms: extras.1.map(|_| offsets.1),
             records,
         },
     )

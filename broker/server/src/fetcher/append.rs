@@ -8,7 +8,14 @@ use crate::replicas::{Partition, Role};
 use bytes::Bytes;
 use ottla_core::replication::{FetchResult, Fetcher, FollowerLog};
 use ottla_storage::{AppendError, Log};
-use ottla_types::{Offset, TopicIdPartition};
+use ottla_types::{Offset, TimestampMs, TopicIdPartition};
+
+/// The records of one partition of a response.
+struct Fetched {
+    offset: Offset,
+    bytes: Bytes,
+    arrival_ms: Option<TimestampMs>,
+}
 
 enum Outcome {
     Appended(FollowerLog),
@@ -38,7 +45,7 @@ impl ReplicaFetcher {
     }
 
     fn apply_records(&self, response: &mut FetchedPartition, now_ms: u64) -> bool {
-        let FetchedPartition { replica, fetched, records, replicated, .. } = response;
+        let FetchedPartition { replica, fetched, records, replicated, arrival_ms, .. } = response;
         let id = &replica.id;
         let mut state = replica.lock();
         if let Some(replicated) = *replicated
@@ -67,8 +74,9 @@ impl ReplicaFetcher {
         let mut is_stalled = false;
         let applied = self.with_locked_log(leader_epoch, &mut state, |log, high_watermark| {
             if appends {
-                let outcome =
-                    self.append(replica, log, fetch_offset, std::mem::take(records), &mut is_stalled);
+                let records =
+                    Fetched { offset: fetch_offset, bytes: std::mem::take(records), arrival_ms: *arrival_ms };
+                let outcome = self.append(replica, log, records, &mut is_stalled);
                 if let Some(fetcher) = self.fetcher.lock().in_epoch(id, leader_epoch) {
                     outcome.report(fetcher, id, fetched, now_ms);
                     committed = fetcher.take_high_watermark(id).or(committed);
@@ -97,18 +105,14 @@ impl ReplicaFetcher {
     }
 
     /// Sets `is_stalled` if the directory lacks space or descriptors.
-    fn append(
-        &self,
-        replica: &Partition,
-        log: &mut Log,
-        fetch_offset: Offset,
-        records: Bytes,
-        is_stalled: &mut bool,
-    ) -> Outcome {
+    fn append(&self, replica: &Partition, log: &mut Log, records: Fetched, is_stalled: &mut bool) -> Outcome {
+        let Fetched { offset: fetch_offset, bytes, arrival_ms } = records;
         if fetch_offset != log.log_end_offset() {
             return Outcome::Replaced(follower_log(log));
         }
-        let appended = match log.append_as_follower(records, self.context.clock.recent().wall_ms) {
+        let now = self.context.clock.recent().wall_ms;
+        let recorded = arrival_ms.map_or(Ok(()), |time_ms| log.record_arrival(time_ms));
+        let appended = match recorded.and_then(|()| log.append_as_follower(bytes, now)) {
             Err(error @ (AppendError::Batch(_) | AppendError::OutOfOrder { .. })) => {
                 self.warn_of_invalid_records(replica, fetch_offset, &error);
                 None

@@ -6,7 +6,7 @@ use ottla_core::fetch_session::SessionRequest;
 use ottla_core::replication::{EpochEnd, FetchResult};
 use ottla_protocol::fetch_response::{PartitionData, Replicated, Tiered};
 use ottla_protocol::wire::{Reader, WireError, put_unsigned_varint};
-use ottla_types::{BrokerEpoch, BrokerId, ErrorCode, LeaderEpoch, TopicId, TopicIdPartition};
+use ottla_types::{BrokerEpoch, BrokerId, ErrorCode, LeaderEpoch, TimestampMs, TopicId, TopicIdPartition};
 
 const _: () = assert!(FETCH_VERSION == 17, "another version may have other fields");
 
@@ -97,6 +97,7 @@ pub(super) struct Received {
     pub records: Bytes,
     pub replicated: Option<Replicated>,
     pub tiered: Option<Tiered>,
+    pub arrival_ms: Option<TimestampMs>,
 }
 
 /// Calls `receive` for each partition. After an error, the caller must discard them all.
@@ -139,6 +140,7 @@ fn read_partition(reader: &mut Reader) -> Result<Received, WireError> {
     };
     let mut replicated = None;
     let mut tiered = None;
+    let mut arrival_ms = None;
     reader.each_tagged_field(|tag, field| {
         match tag {
             DIVERGING_EPOCH_TAG => {
@@ -148,11 +150,12 @@ fn read_partition(reader: &mut Reader) -> Result<Received, WireError> {
             Tiered::TAG => tiered = Some(Tiered::read(field)?),
             Replicated::TAG => replicated = Some(Replicated::read(field)?),
             PartitionData::PURGED_OFFSET_TAG => fetched.purged_offset = field.i64()?,
+            PartitionData::ARRIVAL_TAG => arrival_ms = Some(field.i64()?),
             _ => {}
         }
         Ok(())
     })?;
-    Ok(Received { fetched, records, replicated, tiered })
+    Ok(Received { fetched, records, replicated, tiered, arrival_ms })
 }
 
 #[cfg(test)]
@@ -226,6 +229,7 @@ mod tests {
             current_leader: Some(wire::LeaderAndEpoch { leader_id: 0, leader_epoch: 0 }),
             replicated,
             purged_offset: Some(7),
+            arrival_ms: Some(15),
             tiered,
             records: Records::Bytes(records.clone()),
             ..PartitionData::empty(8, ErrorCode::FencedLeaderEpoch)
@@ -248,7 +252,10 @@ mod tests {
             purged_offset: 7,
             records_bytes: 5,
         };
-        assert_eq!(read, [(id(9, 8), Received { fetched, records, replicated, tiered })]);
+        assert_eq!(
+            read,
+            [(id(9, 8), Received { fetched, records, replicated, tiered, arrival_ms: Some(15) })]
+        );
         assert!((0..body.len()).all(|length| read_response(body.slice(..length), |_, _| ()).is_err()));
     }
 }

@@ -72,6 +72,7 @@ pub(super) struct FetchedPartition {
     pub(super) records: Bytes,
     pub(super) replicated: Option<Replicated>,
     pub(super) tiered: Option<Tiered>,
+    pub(super) arrival_ms: Option<ottla_types::TimestampMs>,
 }
 
 enum Step {
@@ -292,12 +293,12 @@ impl ReplicaFetcher {
         known: &mut KnownReplicas,
         partitions: &mut Vec<FetchedPartition>,
     ) -> Result<ResponseHead, WireError> {
-        codec::read_response(body, |id, Received { fetched, records, replicated, tiered }| {
+        codec::read_response(body, |id, Received { fetched, records, replicated, tiered, arrival_ms }| {
             let Some((replica, metrics)) = known.take(id, &self.context.replicas) else { return };
             if !records.is_empty() {
                 metrics.replication_bytes_in.fetch_add(records.len() as u64, Ordering::Relaxed);
             }
-            partitions.push(FetchedPartition { replica, fetched, records, replicated, tiered });
+            partitions.push(FetchedPartition { replica, fetched, records, replicated, tiered, arrival_ms });
         })
     }
 

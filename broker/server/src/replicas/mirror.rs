@@ -118,6 +118,9 @@ impl Partition {
             }
             state.forget_deleted_transactions();
         }
+        if let Some(time_ms) = append.arrival_ms {
+            state.log().map_err(ProduceFailed::Refused)?.record_arrival(time_ms)?;
+        }
         self.write_mirrored(&mut state, &append.batches, now)?;
         LocalCopy::of(&state).ok_or_else(changed)
     }

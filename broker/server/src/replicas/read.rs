@@ -9,7 +9,7 @@ use ottla_core::replication::{
 };
 use ottla_protocol::fetch_response::{Replicated, Tiered};
 use ottla_storage::{AbortedTransaction, Log, LogSlice, ReadError, SliceCheck, cache_only};
-use ottla_types::{BrokerEpoch, BrokerId, ErrorCode, LeaderEpoch, Offset};
+use ottla_types::{BrokerEpoch, BrokerId, ErrorCode, LeaderEpoch, Offset, TimestampMs};
 
 /// The kind of fetcher, which determines the last visible offset.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -89,6 +89,8 @@ pub struct ReadResult {
     pub purged_offset: Option<Offset>,
     /// Only the leader of a tiered partition reports this, to its followers.
     pub tiered: Option<Tiered>,
+    /// The log's [`Log::arrival_before`] the end of `slice`.
+    pub arrival_ms: Option<TimestampMs>,
     /// The preferred read replica, or `BrokerId::NONE`.
     pub preferred: BrokerId,
 }
@@ -112,6 +114,7 @@ impl ReadResult {
             diverging: None,
             replicated: None,
             purged_offset: None,
+            arrival_ms: None,
             preferred: BrokerId::NONE,
         }
     }
@@ -121,6 +124,7 @@ impl ReadResult {
         self.slice = None;
         self.records = None;
         self.check = None;
+        self.arrival_ms = None;
         self.aborted.clear();
         self.is_cold = false;
         self.is_remote = false;
@@ -327,6 +331,7 @@ fn read_result(
         high_watermark,
         last_stable_offset: log.last_stable_offset(high_watermark),
         log_start_offset: log.log_start_offset(),
+        arrival_ms: slice.as_ref().and_then(|slice| log.arrival_before(slice.next_offset)),
         slice,
         diverging,
         ..ReadResult::failed(ErrorCode::None)

@@ -240,6 +240,7 @@ impl Partition {
             RemoteRead::Found(slice, aborted) => {
                 result.is_remote = false;
                 result.check = Some(Box::new(SliceCheck::of_copy(&slice, "the cache of the bucket")));
+                result.arrival_ms = self.arrival_before(slice.next_offset);
                 result.slice = Some(slice);
                 result.source = Source::Bucket;
                 if request.reader == Reader::CommittedConsumer {
@@ -251,6 +252,10 @@ impl Partition {
             RemoteRead::Failed => *result = ReadResult::failed(ErrorCode::KafkaStorageError),
         }
         None
+    }
+
+    fn arrival_before(&self, end_offset: Offset) -> Option<ottla_types::TimestampMs> {
+        self.lock_unless_hung()?.log().ok()?.arrival_before(end_offset)
     }
 
     /// Tells the leader's state machine and all readers that the log start offset may have risen.

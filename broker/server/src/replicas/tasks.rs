@@ -17,7 +17,8 @@ const FLUSH_HORIZON_MS: i64 = 60_000;
 pub type Suspect = (LogHandle, Range<Offset>);
 
 impl Partition {
-    /// Deletes segments that exceed the retention limits and advances the log start offset.
+    /// Deletes segments that exceed the retention limits and advances the log start offset. A follower deletes only
+    /// what its leader has deleted, so that its own clock decides nothing, unless its volume is full.
     pub fn clean(self: &Arc<Self>, now: Timestamps) {
         let _ = cache_only::retry(|| self.lock().log().map(|mut log| log.prepare_retention(now.wall_ms)));
         let mut guard = self.lock();
@@ -28,6 +29,8 @@ impl Partition {
             mirrored.retention_limit(log.log_start_offset(), state.confirmed_offset).min(high_watermark)
         });
         let limit = limit.min(log.cleanup_limit(state.first_unfinished));
+        let follows_leader = state.leader().is_err() && !log.log_dir().is_full();
+        let limit = if follows_leader { limit.min(log.local_start_offset()) } else { limit };
         fail_point!("expire-uncommitted", let limit = log.log_end_offset());
         let cleaned = log.apply_retention(limit, now.wall_ms);
         probe!(RetentionApplied { id: self.id, log: &log, high_watermark });
@@ -39,13 +42,8 @@ impl Partition {
                 return;
             }
         }
-        let start = log.log_start_offset();
-        state.data.wake_all();
         drop(log);
-        if let Role::Leader(leader) = &mut state.role {
-            leader.handle_log_start_change(start);
-        }
-        self.run_effects(state);
+        self.publish_log_start(state);
     }
 
     /// Shrinks the ISR or retries a proposal, takes a corrupt log offline, enforces `flush.ms` and looks for a

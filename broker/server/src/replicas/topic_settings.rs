@@ -70,6 +70,7 @@ impl TopicSettings {
             segment_index_bytes: settings.get(topic_key!("segment.index.bytes")),
             index_interval_bytes: settings.get(topic_key!("index.interval.bytes")),
             retention_ms: retention(topic_key!("retention.ms")),
+            counts_arrival: settings.get(topic_key!("ottla.retention.arrival.enable")),
             retention_bytes: retention(topic_key!("retention.bytes")),
             unfinished_bytes: settings.get(topic_key!("ottla.retention.unfinished.bytes")),
             delete: has_policy("delete"),

@@ -187,6 +187,7 @@ impl LogDirs {
             }
             copy.set_writable_epoch(log.writable_epoch())?;
             copy.inherit_remote_producers(&log)?;
+            copy.inherit_arrivals(&log)?;
             if copy.log_end_offset() >= end {
                 return Ok(CopyProgress::CaughtUp);
             }

@@ -147,6 +147,7 @@ impl Log {
         if bytes > self.config.segment_bytes {
             return Err(AppendError::TooLarge { bytes, segment_bytes: self.config.segment_bytes });
         }
+        self.record_if_late(&headers, now)?;
         self.write_with_heads(batches, &heads, &headers, claim, now)?;
         Ok(AppendInfo { base_offset, last_offset: next_offset - 1, log_append_time, duplicate: false })
     }
@@ -286,7 +287,7 @@ impl Log {
         Ok(())
     }
 
-    fn check_not_offline(&self) -> Result<(), AppendError> {
+    pub(super) fn check_not_offline(&self) -> Result<(), AppendError> {
         match self.offline_reason() {
             None => Ok(()),
             Some(reason) => Err(AppendError::Offline { path: self.dir.clone(), reason: reason.to_owned() }),
@@ -300,7 +301,7 @@ impl Log {
         if is_transactions { self.claim.max(SpaceClaim::HalfOfReserve) } else { self.claim }
     }
 
-    fn check_space(&self, claim: SpaceClaim) -> Result<(), AppendError> {
+    pub(super) fn check_space(&self, claim: SpaceClaim) -> Result<(), AppendError> {
         if !self.log_dir.admits(claim) {
             return Err(AppendError::DiskFull { dir: self.log_dir.path().to_owned() });
         }
@@ -332,7 +333,7 @@ impl Log {
         self.report_disk_error(written)
     }
 
-    fn append_error(&self, error: DiskError) -> AppendError {
+    pub(super) fn append_error(&self, error: DiskError) -> AppendError {
         if error.is_full() && self.log_dir.offline_reason().is_none() {
             AppendError::DiskFull { dir: self.log_dir.path().to_owned() }
         } else {

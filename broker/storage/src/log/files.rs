@@ -1,6 +1,7 @@
 //! Interprets the listing of a partition directory, without changing it. Files with other names are ignored.
 
 use super::Log;
+use super::arrivals::Arrival;
 use super::bounds::Bounds;
 use super::parts::{ProducerSnapshots, Segments};
 use super::remote::Remote;
@@ -40,6 +41,8 @@ impl Log {
                 snapshots.push(offset);
             } else if let Some(found) = Bounds::parse(name) {
                 bounds.push(found);
+            } else if let Some(found) = Arrival::parse(name) {
+                self.arrivals.push(found);
             } else if let Some(found) = Remote::parse(name) {
                 remotes.insert(found);
             } else if let Some(offset) = name.strip_prefix(names::DAMAGED) {
@@ -52,6 +55,7 @@ impl Log {
                 indexes.extend(names::SEGMENT_SUFFIXES.into_iter().find_map(key).zip(Some(entry.len_bytes)));
             }
         }
+        self.arrivals.sort_unstable();
         self.remote = remotes.pop_last().map(Box::new);
         temporary.extend(remotes.into_iter().map(Remote::file_name));
         match bounds[..] {

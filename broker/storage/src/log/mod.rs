@@ -11,6 +11,7 @@
 mod aborted;
 mod admission;
 mod append;
+mod arrivals;
 mod bounds;
 mod clean;
 mod cleanable;
@@ -89,6 +90,8 @@ pub struct Log {
     remote: Option<Box<remote::Remote>>,
     purged_offset: Offset,
     bounds: BoundsState,
+    /// In the order of their offsets.
+    arrivals: Vec<arrivals::Arrival>,
     suspicion: Suspicion,
     /// True if the log is known to hold the output of compaction, whatever its `cleanup.policy` is now.
     was_compacted: bool,

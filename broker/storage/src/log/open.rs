@@ -172,6 +172,7 @@ impl Log {
             remote: None,
             purged_offset: 0,
             bounds: BoundsState::default(),
+            arrivals: Vec::new(),
             suspicion: Suspicion::default(),
             was_compacted: false,
             positions: PositionCache::default(),

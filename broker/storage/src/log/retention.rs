@@ -58,6 +58,7 @@ impl Log {
     pub fn apply_retention(&mut self, high_watermark: Offset, now: TimestampMs) -> Result<bool, LogError> {
         self.check_online()?;
         self.take_deleted_files(now).remove(&**self.log_dir.disk());
+        self.forget_expired_arrivals(now)?;
         if !self.log_dir.is_full() && self.exceeds_compaction_lag(now)? {
             self.roll(now)?;
         }
@@ -197,7 +198,9 @@ impl Log {
                 }
             );
             let timestamp = if timestamp >= 0 { timestamp } else { modified_ms };
-            if now.saturating_sub(timestamp) <= self.config.retention_ms {
+            let arrival_ms = self.arrival_before(self.segment_end(index));
+            if now.saturating_sub(timestamp.max(arrival_ms.unwrap_or(timestamp))) <= self.config.retention_ms
+            {
                 return Ok(index);
             }
         }

@@ -1,5 +1,6 @@
 //! Appends a response, after the metadata has recorded the source's new leader epochs.
 
+use super::wire::Response;
 use super::{MAX_BACKOFF, PARTITION_FETCH_BYTES, SourceFetcher, Stream};
 use crate::mirror::link::Link;
 use crate::replicas::pacing::BULK_BYTES;
@@ -9,7 +10,6 @@ use ottla_core::mirror::{Append, GapFiller, Objection, Progress};
 use ottla_core::replication::FetchResult;
 use ottla_types::mirror::MirrorState;
 use ottla_types::{ErrorCode, Offset, TimestampMs, TopicIdPartition};
-use std::collections::BTreeMap;
 use std::sync::atomic::Ordering::Relaxed;
 use tokio::time::Instant;
 
@@ -23,21 +23,18 @@ pub(super) fn gap_filler(link: &Link) -> GapFiller {
 
 impl SourceFetcher {
     /// Returns true if it has paused for the producers of this broker.
-    pub(super) async fn apply(
-        &mut self,
-        partitions: BTreeMap<TopicIdPartition, (FetchResult, Bytes)>,
-        sent_ms: TimestampMs,
-    ) -> bool {
+    pub(super) async fn apply(&mut self, response: Response, sent_ms: TimestampMs) -> bool {
         let (mut postponed, mut has_paused) = (Vec::new(), false);
-        for (id, (fetched, records)) in partitions {
+        for (id, (fetched, records)) in response.partitions {
             let broker = &self.link.broker;
             if broker.replicas.pacing.is_bulk(records.len(), broker.clock.recent_ms()) {
                 ottla_runtime::move_to_bulk_thread().await;
             }
             let (bytes, began) = (records.len(), Instant::now());
-            if let Some(append) =
+            if let Some(mut append) =
                 self.attempt(id, |link, stream| stream.plan(link, &fetched, records, sent_ms))
             {
+                append.arrival_ms = response.arrivals.get(&id).copied();
                 postponed.extend(self.append_or_report(id, append).map(|append| (id, append)));
             }
             if bytes > BULK_BYTES {

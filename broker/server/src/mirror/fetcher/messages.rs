@@ -5,7 +5,7 @@ use kafka_protocol::messages::{FetchRequest, TopicName, fetch_response};
 use ottla_core::fetch_session::{self, SessionRequest};
 use ottla_core::replication::{EpochEnd, FetchResult};
 use ottla_protocol::fetch_response::PartitionData;
-use ottla_types::{ErrorCode, LeaderEpoch, TopicId, TopicIdPartition};
+use ottla_types::{ErrorCode, LeaderEpoch, TimestampMs, TopicId, TopicIdPartition};
 
 /// `identify` returns the name and the id by which the receiver knows a topic.
 pub fn session_request(
@@ -28,6 +28,11 @@ pub fn session_request(
         .with_session_epoch(request.header.epoch)
         .with_topics(topics.collect())
         .with_forgotten_topics_data(forgotten.collect())
+}
+
+pub fn arrival_ms(data: &fetch_response::PartitionData) -> Option<TimestampMs> {
+    let field = data.unknown_tagged_fields.get(&PartitionData::ARRIVAL_TAG)?;
+    field[..].try_into().ok().map(i64::from_be_bytes)
 }
 
 fn partition((id, want): &(TopicIdPartition, fetch_session::FetchPartition)) -> FetchPartition {

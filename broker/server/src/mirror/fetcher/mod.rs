@@ -255,9 +255,10 @@ impl SourceFetcher {
         let last = with_records.map(|(id, _)| *id).max_by_key(|id| (Some(*id) <= self.served, *id));
         self.served = last.or(self.served);
         self.confirm(wire, &response, sent_ms).await?;
-        let has_paused = self.apply(response.partitions, sent_ms).await;
+        let is_throttled = response.is_throttled;
+        let has_paused = self.apply(response, sent_ms).await;
         self.paced_bytes = has_paused.then(|| paced_fetch_bytes(round_trip));
-        if !response.is_throttled && Instant::now() >= self.upkeep_at {
+        if !is_throttled && Instant::now() >= self.upkeep_at {
             self.upkeep(wire, sent_ms).await?;
         }
         Ok(())

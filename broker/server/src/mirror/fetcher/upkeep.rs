@@ -74,7 +74,7 @@ impl SourceFetcher {
         stream.stalls = if is_gap { stream.stalls + 1 } else { 0 };
         if stream.stalls < STALLS_BEFORE_GAP {
             self.confirm(wire, &response, now).await?;
-            self.apply(response.partitions, now).await;
+            self.apply(response, now).await;
         } else if let Some(append) = self.attempt(id, |link, it| {
             it.refresh().and_then(|()| Append::of_gap(it.copy.end, it.position, source_end, gap_filler(link)))
         }) && let Some(append) = self.append_or_report(id, append)

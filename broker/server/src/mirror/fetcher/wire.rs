@@ -1,18 +1,20 @@
 //! Sends the Fetch requests of one connection to a source, as a `read_uncommitted` consumer.
 
-use super::messages::{fetch_result, session_request};
+use super::messages::{arrival_ms, fetch_result, session_request};
 use bytes::Bytes;
 use kafka_protocol::messages::TopicName;
 use ottla_client::{ClientError, Connection};
 use ottla_core::fetch_session::{FetchPartition, SessionHeader, SessionRequest};
 use ottla_core::replication::FetchResult;
+use ottla_protocol::fetch_response::PartitionData;
 use ottla_protocol::{ApiKey, StrBytes};
-use ottla_types::{ErrorCode, LeaderEpoch, TopicId, TopicIdPartition};
+use ottla_types::{ErrorCode, LeaderEpoch, TimestampMs, TopicId, TopicIdPartition};
 use std::collections::BTreeMap;
 use std::time::Duration;
 use tokio::time::Instant;
 
 const LAST_FETCHED_EPOCH_FROM: i16 = 12;
+const TAGGED_FIELDS_FROM: i16 = 12;
 const TOPIC_IDS_FROM: i16 = 13;
 const THROTTLED_PROBES: usize = 20;
 const MAX_THROTTLE: Duration = Duration::from_secs(60);
@@ -36,6 +38,8 @@ pub(super) struct Response {
     /// A throttled response omits partitions that have changed.
     pub is_throttled: bool,
     pub partitions: BTreeMap<TopicIdPartition, (FetchResult, Bytes)>,
+    /// See [`PartitionData::arrival_ms`].
+    pub arrivals: BTreeMap<TopicIdPartition, TimestampMs>,
 }
 
 impl Wire {
@@ -105,14 +109,18 @@ impl Wire {
                 .iter_mut()
                 .for_each(|(_, position)| position.last_fetched_epoch = LeaderEpoch::NONE);
         }
-        let request = session_request(&request, |id| self.topics[&id].clone())
+        let mut request = session_request(&request, |id| self.topics[&id].clone())
             .with_max_wait_ms(wait.as_millis() as i32)
             .with_min_bytes(1)
             .with_max_bytes(self.max_bytes.min(paced_bytes.unwrap_or(i32::MAX)));
+        if version >= TAGGED_FIELDS_FROM {
+            request.unknown_tagged_fields.insert(PartitionData::ARRIVAL_TAG, Bytes::new());
+        }
         let response = self.connection.send_with(request, version, wait).await?;
         let throttle = Duration::from_millis(response.throttle_time_ms.max(0).unsigned_abs().into());
         self.throttled_until = Instant::now() + throttle.min(MAX_THROTTLE);
         let mut partitions = BTreeMap::new();
+        let mut arrivals = BTreeMap::new();
         for topic in response.responses {
             let Some(&topic_id) = self.local_ids.get(&(topic.topic, TopicId(topic.topic_id))) else {
                 continue;
@@ -124,10 +132,17 @@ impl Wire {
                     result.error = ErrorCode::ReplicaNotAvailable;
                 }
                 let id = TopicIdPartition { topic_id, partition: data.partition_index };
+                arrivals.extend(arrival_ms(&data).map(|time_ms| (id, time_ms)));
                 partitions.insert(id, (result, data.records.unwrap_or_default()));
             }
         }
         let error = ErrorCode::from_code(response.error_code);
-        Ok(Response { error, session_id: response.session_id, is_throttled: !throttle.is_zero(), partitions })
+        Ok(Response {
+            error,
+            session_id: response.session_id,
+            is_throttled: !throttle.is_zero(),
+            partitions,
+            arrivals,
+        })
     }
 }

@@ -121,6 +121,8 @@ pub const ROWS: &[Setting] = &[
     ),
     row("ottla.rack.file", Kind::String, "", ANY, Medium, ReadOnly)
         .applied("File to read the rack from at startup if broker.rack is not set; the rack is persisted."),
+    row("ottla.retention.arrival.enable", Kind::Boolean, "true", ANY, Medium, ClusterWide)
+        .applied("Whether retention.ms counts from a record's arrival if that is later than its timestamp."),
     row(
         "ottla.sasl.authentication.timeout.ms",
         Kind::Long,

@@ -102,6 +102,8 @@ pub const ROWS: &[Setting] = &[
         .applied("Racks whose brokers may receive replicas of the topic; empty allows all."),
     row("ottla.read.only", Kind::Boolean, "false", ANY, Medium, ClusterWide)
         .applied("Whether produce requests are refused; open transactions can still end."),
+    row("ottla.retention.arrival.enable", Kind::Boolean, "true", ANY, Medium, ClusterWide)
+        .applied("Whether retention.ms counts from a record's arrival if that is later than its timestamp."),
     row("ottla.retention.unfinished.bytes", Kind::Long, "0", at_least(0), Medium, ClusterWide).applied(
         "Size up to which a partition keeps the records that a share group has not finished; 0 keeps none.",
     ),

@@ -52,6 +52,9 @@ pub async fn handle(context: &Context, request: &mut FetchRequest) -> Response {
         }
     };
     context.connection.is_bulk.store(is_bulk(context, &subscription.slots, &results), Relaxed);
+    if !request.wants_arrivals && !matches!(reader, Reader::Follower { .. }) {
+        results.iter_mut().for_each(|(_, result)| result.arrival_ms = None);
+    }
     let mut draft = Draft::default();
     let is_withheld = !context.charge_fetch(|| results.iter().map(|(_, result)| result.bytes()).sum());
     if !is_withheld {

@@ -4,6 +4,7 @@ use bytes::Bytes;
 use kafka_protocol::messages as m;
 use ottla_core::fetch_session::{FetchPartition, PartitionKey, SessionHeader, TopicRef};
 use ottla_protocol::ApiKey;
+use ottla_protocol::fetch_response::PartitionData;
 use ottla_protocol::wire::{Reader, WireError, lossy_string};
 use ottla_types::{BrokerEpoch, BrokerId, LeaderEpoch, TopicId};
 use smallvec::SmallVec;
@@ -34,6 +35,8 @@ pub struct FetchRequest {
     pub(super) partitions: SmallVec<[(PartitionKey, FetchPartition); 1]>,
     pub(super) forgotten: Vec<PartitionKey>,
     pub(super) rack: String,
+    /// The consumer is a mirror, which asks for [`PartitionData::arrival_ms`].
+    pub(super) wants_arrivals: bool,
 }
 
 impl FetchRequest {
@@ -53,6 +56,7 @@ impl FetchRequest {
             partitions: SmallVec::new(),
             forgotten: Vec::new(),
             rack: String::new(),
+            wants_arrivals: false,
         };
         for _ in 0..reader.count(MIN_TOPIC_BYTES)? {
             let topic = read_topic(reader, version)?;
@@ -83,6 +87,7 @@ impl FetchRequest {
                 request.replica = BrokerId(field.i32()?);
                 request.replica_epoch = BrokerEpoch(field.i64()?);
             }
+            request.wants_arrivals |= tag == PartitionData::ARRIVAL_TAG;
             Ok(())
         })?;
         Ok(request)
@@ -132,6 +137,7 @@ impl FetchRequest {
             partitions,
             forgotten: forgotten.collect(),
             rack: message.rack_id.to_string(),
+            wants_arrivals: message.unknown_tagged_fields.contains_key(&PartitionData::ARRIVAL_TAG),
         }
     }
 

@@ -207,6 +207,7 @@ fn partition_data(
         current_leader,
         replicated: result.replicated.filter(|_| matches!(reader, Reader::Follower { .. })),
         tiered: result.tiered,
+        arrival_ms: result.arrival_ms,
         purged_offset: result.purged_offset.filter(|_| matches!(reader, Reader::Follower { .. })),
         preferred_read_replica: result.preferred.0,
         records,
