@@ -33,6 +33,8 @@ struct Source {
     checks: Vec<SliceCheck>,
     aborted: Vec<Aborted>,
     log_start_offset: Offset,
+    /// See [`Log::arrival_before`]. The manifest keeps this time, so that it survives a restore.
+    arrival_ms: Option<TimestampMs>,
     writable_epoch: Option<LeaderEpoch>,
     producer_expiration_ms: i64,
 }
@@ -206,6 +208,7 @@ impl Source {
             checks,
             aborted,
             log_start_offset: log.log_start_offset(),
+            arrival_ms: log.arrival_before(next_offset),
             writable_epoch: log.writable_epoch(),
             producer_expiration_ms: log.config().producer_expiration_ms,
         })
@@ -249,6 +252,8 @@ impl Source {
             builder.add_bytes(bytes);
         }
         producers.prune(self.log_start_offset, now, self.producer_expiration_ms);
-        Ok((builder.finish(rand::random(), author, self.aborted, producers.encode(), now), producers))
+        let mut object = builder.finish(rand::random(), author, self.aborted, producers.encode(), now);
+        object.entry.retained_since = object.entry.retained_since.max(self.arrival_ms.unwrap_or(-1).min(now));
+        Ok((object, producers))
     }
 }

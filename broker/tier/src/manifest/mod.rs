@@ -49,7 +49,7 @@ pub struct Entry {
     pub data_bytes: u64,
     #[prost(int64, tag = "6")]
     pub max_timestamp: TimestampMs,
-    /// The time from which retention counts: `max_timestamp`, but no later than the upload.
+    /// The time from which retention counts: `max_timestamp` or a later arrival, but no later than the upload.
     #[prost(int64, tag = "7")]
     pub retained_since: TimestampMs,
     /// 0 for an object with records. A page has entries of the next lower level.
