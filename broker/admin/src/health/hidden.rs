@@ -25,6 +25,7 @@ impl Findings {
                 any(&|hidden| hidden.dead_letter_failures > 0),
             ),
             ("a limit of a broker blocks a share group", any(&|hidden| hidden.blocked_queues > 0)),
+            ("the topic of a queue refuses records", any(&|hidden| hidden.refusing_backlogs > 0)),
             ("a partition has a late transaction", any(&|hidden| hidden.late_transactions > 0)),
             ("a group is lagging", has_lag(LagVerdict::Problem)),
         ];

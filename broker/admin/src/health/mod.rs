@@ -1,6 +1,7 @@
 //! Finds the cluster's problems, each with a suggested next step.
 
 mod durability;
+mod backlogs;
 mod groups;
 mod hidden;
 mod limits;
@@ -196,6 +197,7 @@ pub async fn check(admin: Admin, max_lag_seconds: Option<u32>) -> Result<Finding
     findings.add_request_sizes(&reports);
     findings.add_tiers(&reports);
     findings.add_possible_losses(&reports);
+    findings.add_backlogs(&reports);
     findings.add_tolerance(admin.tolerance().await);
     findings.notices.extend(placement::assignments(&admin, &status).await.unwrap_or_else(|error| {
         vec![problem("the assignments cannot be checked", error.to_string(), "`ottla cluster rebalance`")]

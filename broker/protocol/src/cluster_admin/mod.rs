@@ -13,7 +13,7 @@ mod report;
 pub use ottla_types::SingleReplicaPolicy;
 pub use report::{
     AwaitedMember, BrokerReport, FollowerReport, GroupReport, HiddenFindings, LateTransaction, MetadataState,
-    NearLimit, RequestLimit, SLOW_FOLLOWER_MS,
+    NearLimit, QueueBacklog, RequestLimit, SLOW_FOLLOWER_MS,
 };
 
 use bytes::Bytes;

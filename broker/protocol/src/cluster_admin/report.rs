@@ -69,6 +69,8 @@ pub struct BrokerReport {
     pub dead_letter_failures: Vec<(String, String)>,
     /// The share groups that one of its limits keeps from delivering records, each with a cause, up to a limit.
     pub blocked_queues: Vec<(String, String)>,
+    /// The declared queues that keep much of its disks, up to a limit.
+    pub large_backlogs: Vec<QueueBacklog>,
     /// The brokers to whose inter-broker listener it fails to connect.
     pub unreachable_brokers: Vec<i32>,
     /// The id and the cluster id of a controller of another cluster that keeps calling it as a seed.
@@ -92,6 +94,19 @@ pub struct BrokerReport {
     pub tier: Option<TierReport>,
     /// The findings that the other fields leave out, because the client may not describe their groups or topics.
     pub hidden: HiddenFindings,
+}
+
+/// The records that a declared queue keeps from retention, in one topic and on one broker.
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(default)]
+pub struct QueueBacklog {
+    pub queue: String,
+    pub topic: String,
+    /// The topic has the queue's dead letters instead of its jobs.
+    pub has_letters: bool,
+    pub bytes: u64,
+    /// A partition refuses producers, because its volume is nearly full.
+    pub refuses_records: bool,
 }
 
 /// A limit of a broker that needs attention.
@@ -135,6 +150,8 @@ pub struct HiddenFindings {
     pub dead_letter_failures: usize,
     /// The number of share groups that a limit of the broker holds up.
     pub blocked_queues: usize,
+    /// The number of queues whose topic refuses records because of their backlog.
+    pub refusing_backlogs: usize,
     /// The number of partitions with a late transaction.
     pub late_transactions: usize,
     /// The number of partitions with an idle transaction that the client cannot compare with its coordinator.
