@@ -26,7 +26,8 @@ pub const MAX_IN_FLIGHT: &str = "ottla.share.max.in.flight";
 pub const PAUSED: &str = "ottla.share.paused";
 pub const KEY_ORDER: &str = "ottla.share.key.order.enable";
 pub const FILTER: &str = "ottla.share.filter";
-/// The topic setting that keeps records until all share groups have finished them, up to a size.
+/// The topic setting that keeps records until all share groups have finished them, up to a size. Without it, only
+/// declared queues keep records, and without a limit.
 pub const UNFINISHED_BYTES: &str = "ottla.retention.unfinished.bytes";
 /// The topic setting with which a record's header `ottla-group` hides it from all other share groups.
 pub const GROUP_HEADER_ENABLE: &str = "ottla.delivery.group.enable";
@@ -43,11 +44,14 @@ pub const QUEUE_DEFAULTS: [(&str, &str); 8] = [
     ("share.record.lock.duration.ms", "300000"),
 ];
 /// The settings of a topic that is created for a queue.
-pub const QUEUE_TOPIC_DEFAULTS: [(&str, &str); 3] = [
-    (UNFINISHED_BYTES, "1073741824"),
-    (GROUP_HEADER_ENABLE, "true"),
-    ("ottla.delivery.max.delay.ms", "604800000"),
-];
+pub const QUEUE_TOPIC_DEFAULTS: [(&str, &str); 2] =
+    [(GROUP_HEADER_ENABLE, "true"), ("ottla.delivery.max.delay.ms", "604800000")];
+
+/// The consumer group that stores how far the dead letters of `group` were redriven.
+#[must_use]
+pub fn redrive_group(group: &str) -> String {
+    format!("{group}.redrive")
+}
 
 /// The names in a value of [`TOPICS`].
 pub fn topic_names(list: &str) -> impl Iterator<Item = &str> {

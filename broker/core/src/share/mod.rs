@@ -9,6 +9,7 @@ pub mod dead_letter;
 pub mod dispatch;
 mod grant;
 mod holder;
+pub mod holds;
 mod log;
 mod memory;
 mod partition;

@@ -156,9 +156,9 @@ impl<T> Shard<T> {
     }
 
     /// The start offset of each share-partition.
-    pub fn start_offsets(&self) -> impl Iterator<Item = (TopicIdPartition, Offset)> {
+    pub fn start_offsets(&self) -> impl Iterator<Item = (&ShareKey, Offset)> {
         let stored = self.entries.iter().filter(|(_, entry)| entry.version.is_some());
-        stored.map(|(key, entry)| (key.id, entry.state.start_offset))
+        stored.map(|(key, entry)| (key, entry.state.start_offset))
     }
 
     /// Handles a request. Its response appears in [`Self::drain_responses`], now or later.

@@ -39,7 +39,7 @@ pub enum Call {
     Permits(Arc<str>, BrokerId, Demand),
     /// To the coordinator of the group, with a member.
     IsAlive(Arc<str>, Arc<str>),
-    /// To all share coordinators.
+    /// To all share coordinators, the coordinators of redrives, and the followers of queues' topics.
     StartOffsets(BTreeSet<TopicId>),
 }
 
@@ -151,7 +151,7 @@ impl Queues {
                 self.grant_permits(&group, from, demand).map(Reply::Permits)
             }
             Call::IsAlive(group, member) => self.is_alive(&group, &member).await.map(Reply::IsAlive),
-            Call::StartOffsets(topics) => self.start_offsets(&topics).map(Reply::StartOffsets),
+            Call::StartOffsets(topics) => self.start_offsets(&topics).await.map(Reply::StartOffsets),
             Call::State(..) | Call::Describe(_) | Call::DeadLetters(..) => Err(ErrorCode::InvalidRequest),
         }
     }

@@ -1,10 +1,10 @@
 //! The metrics of a broker's work for share groups. Those of each group come from [`super::samples`].
 
 use super::Queues;
+use super::backlogs::Backlogs;
 use crate::metrics::Exposition;
 use ottla_core::share::Counters;
 use parking_lot::Mutex;
-use std::sync::Arc;
 use std::sync::atomic::{AtomicI64, Ordering::Relaxed};
 
 const OUTCOMES: [&str; 7] =
@@ -17,7 +17,7 @@ pub(super) struct QueueMetrics {
     pub dead_letters: AtomicI64,
     pub dead_letter_failures: AtomicI64,
     pub state_failures: AtomicI64,
-    pub retained_ratios: Mutex<Vec<(Arc<str>, f64)>>,
+    pub backlogs: Mutex<Backlogs>,
 }
 
 impl QueueMetrics {
@@ -81,6 +81,6 @@ impl Queues {
             .zip(&metrics.outcomes)
             .for_each(|(outcome, it)| out.sample(name, &[("outcome", outcome)], it.load(Relaxed)));
         self.write_group_metrics(out);
-        self.write_retention_metrics(out);
+        self.write_backlog_metrics(out);
     }
 }

@@ -3,6 +3,7 @@
 //! A broker has three roles. As a partition's leader it serves [`sessions`] from a [`LedPartition`], as a share
 //! coordinator it stores their state, and as a group coordinator it creates, resets and monitors that state.
 
+mod backlogs;
 mod batch_cache;
 pub mod calls;
 mod confirmations;

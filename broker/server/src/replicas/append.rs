@@ -61,6 +61,10 @@ pub enum ProduceFailed {
     Mirrored { mirror: String, state: MirrorState },
     #[error("The topic has ottla.read.only=true; it may have moved to another cluster.")]
     ReadOnly,
+    #[error(
+        "A volume is nearly full, and a queue keeps many records of this topic; see `ottla cluster health`."
+    )]
+    Backlog,
     /// The batch would open a transaction that its coordinator has not confirmed.
     #[error("Unable to verify that the partition is part of the transaction: {cause}")]
     Unverified { code: ErrorCode, cause: ErrorCode },
@@ -79,6 +83,7 @@ impl ProduceFailed {
                 ErrorCode::NotEnoughReplicas
             }
             Self::Mirrored { .. } | Self::ReadOnly => ErrorCode::PolicyViolation,
+            Self::Backlog => ErrorCode::KafkaStorageError,
             Self::InternalTopic(_) => ErrorCode::InvalidTopicException,
             Self::Refused(code) | Self::Unverified { code, .. } => *code,
         }
@@ -128,6 +133,14 @@ impl Partition {
         let is_fenced = is_read_only || state.is_fenced && origin == AppendOrigin::Client;
         if is_fenced && !log.is_duplicate(batch.batch()) {
             return Err(ProduceFailed::ReadOnly);
+        }
+        // Dead letters are not refused, because their jobs could not finish otherwise.
+        if origin == AppendOrigin::Client
+            && !state.holds.admits(&log, batch.batch().bytes.len() as u64)
+            && !log.is_duplicate(batch.batch())
+        {
+            log.record_rejected(&batch.batch().header, ProduceFailed::Backlog.code(), now.wall_ms);
+            return Err(ProduceFailed::Backlog);
         }
         let batches = std::slice::from_ref(batch.batch());
         let appended = log.append(batches, origin, verification, leader.leader_epoch(), now.wall_ms)?;

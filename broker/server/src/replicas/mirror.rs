@@ -64,7 +64,7 @@ impl ReplicaState {
             return None;
         }
         let limit = if self.mirrored.is_some() { self.confirmed_offset? } else { Offset::MAX };
-        Some(limit.min(self.high_watermark()).min(self.log().ok()?.cleanup_limit(self.first_unfinished)))
+        Some(limit.min(self.high_watermark()).min(self.cleanup_limit(&*self.log().ok()?)))
     }
 
     /// Keeps a copied transaction whose records are deleted from holding back the last stable offset for ever. A

@@ -9,6 +9,7 @@ pub mod fetch;
 pub mod flush;
 pub mod following;
 mod fresh;
+pub mod holds;
 pub(crate) mod leader_word;
 mod load;
 pub mod locking;

@@ -7,6 +7,7 @@
 //! - A [`Leader`] exists only while the metadata names this broker as leader.
 //! - Every offset waiter completes when its offset is reached or the role ends, whichever is first.
 
+use super::holds::Holds;
 use super::load::LoadCounters;
 use super::ready::Subscribers;
 use super::remote::{RemoteTier, TierState};
@@ -66,6 +67,8 @@ pub struct ReplicaState {
     pub is_fenced: bool,
     /// No share group needs the records before this offset. See [`Log::cleanup_limit`].
     pub first_unfinished: Offset,
+    /// The records that declared queues need.
+    pub holds: Holds,
     /// Producers waiting for the high watermark.
     pub committed: OffsetWaiters,
     /// Coordinators waiting for the high watermark. Unlike producers, they keep waiting below min ISR.
@@ -197,6 +200,7 @@ impl Partition {
             is_compaction_held: false,
             is_fenced: false,
             first_unfinished: 0,
+            holds: Holds::default(),
             committed: OffsetWaiters::default(),
             coordinated: OffsetWaiters::default(),
             flushed: OffsetWaiters::default(),

@@ -28,7 +28,7 @@ impl Partition {
         let limit = state.mirrored.as_ref().map_or(high_watermark, |mirrored| {
             mirrored.retention_limit(log.log_start_offset(), state.confirmed_offset).min(high_watermark)
         });
-        let limit = limit.min(log.cleanup_limit(state.first_unfinished));
+        let limit = limit.min(state.cleanup_limit(&log));
         let follows_leader = state.leader().is_err() && !log.log_dir().is_full();
         let limit = if follows_leader { limit.min(log.local_start_offset()) } else { limit };
         fail_point!("expire-uncommitted", let limit = log.log_end_offset());

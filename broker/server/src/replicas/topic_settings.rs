@@ -2,14 +2,17 @@
 
 use crate::config::BrokerConfig;
 use crate::replicas::quota::ThrottledReplicas;
-use ottla_core::metadata::{ConfigSource, Image};
+use ottla_core::metadata::{ConfigResource, ConfigSource, Image};
 use ottla_core::replication;
+use ottla_core::share::holds::{Hold, TopicHolds};
 use ottla_records::delivery::DeliveryRules;
 use ottla_records::validate::{ProduceRules, TargetCompression};
 use ottla_records::{Compression, TimestampType};
 use ottla_storage::{LocalRetention, LogConfig};
 use ottla_types::settings::{CLEANUP_PAUSED, TopicKey, Value};
+use ottla_types::share::UNFINISHED_BYTES;
 use ottla_types::{BrokerId, TimestampMs, broker_key, is_internal_topic, topic_key};
+use std::collections::BTreeSet;
 use std::sync::Arc;
 
 /// The effective settings of one topic on this broker.
@@ -28,6 +31,7 @@ pub struct TopicSettings {
     pub throttled_leaders: ThrottledReplicas,
     pub throttled_followers: ThrottledReplicas,
     pub delivery: DeliveryRules,
+    pub holds: TopicHolds,
     /// A template whose `now` and `max_decompressed_bytes` are set for each request.
     rules: ProduceRules,
 }
@@ -109,6 +113,7 @@ impl TopicSettings {
         let throttled = |key| ThrottledReplicas::parse(&settings.get::<String>(key));
         Self {
             delivery: delivery_rules(&settings, &log),
+            holds: TopicHolds::default(),
             local_retention: local_retention(&settings, &log),
             uploads: !settings.get::<bool>(topic_key!("remote.log.copy.disable")),
             log: Arc::new(log),
@@ -120,6 +125,24 @@ impl TopicSettings {
             throttled_followers: throttled(topic_key!("follower.replication.throttled.replicas")),
             rules,
         }
+    }
+
+    /// Adds the holds of the queues that are `declared` on the topic.
+    #[must_use]
+    pub fn with_holds(mut self, image: &Image, topic: &str, declared: Option<&BTreeSet<Hold>>) -> Self {
+        let own = image.config(&ConfigResource::topic(topic));
+        let has_own_limit = own.is_some_and(|own| own.contains_key(UNFINISHED_BYTES));
+        self.holds = TopicHolds::new(declared, has_own_limit.then_some(self.log.unfinished_bytes));
+        if self.keeps_unfinished() {
+            // A delayed record outlasts the retention.
+            self.delivery.retention_ms = i64::MAX;
+        }
+        self
+    }
+
+    /// True if retention waits for any share group.
+    pub fn keeps_unfinished(&self) -> bool {
+        self.log.unfinished_bytes > 0 || self.holds.is_unlimited
     }
 
     /// False for a topic with delayed records, and for one that is leaving the bucket. Their replicas need the records
@@ -156,11 +179,7 @@ fn local_retention(settings: &Resolver<'_>, log: &LogConfig) -> LocalRetention {
 fn delivery_rules(settings: &Resolver<'_>, log: &LogConfig) -> DeliveryRules {
     DeliveryRules {
         max_delay_ms: settings.get(topic_key!("ottla.delivery.max.delay.ms")),
-        retention_ms: if log.delete && log.retention_ms >= 0 && log.unfinished_bytes == 0 {
-            log.retention_ms
-        } else {
-            i64::MAX
-        },
+        retention_ms: if log.delete && log.retention_ms >= 0 { log.retention_ms } else { i64::MAX },
         has_ttl: settings.get(topic_key!("ottla.delivery.ttl.enable")),
     }
 }

@@ -7,7 +7,7 @@ use crate::producer_state::Verification;
 use crate::segment::Segment;
 use bytes::Bytes;
 use ottla_records::{BatchHeader, BatchSummary, RecordBatch, TimestampType, patch, split};
-use ottla_types::{ErrorCode, LeaderEpoch, Offset, TRANSACTIONS_TOPIC, TimestampMs};
+use ottla_types::{ErrorCode, LeaderEpoch, Offset, SHARE_STATE_TOPIC, TRANSACTIONS_TOPIC, TimestampMs};
 use smallvec::SmallVec;
 use std::io::IoSlice;
 
@@ -294,11 +294,13 @@ impl Log {
         }
     }
 
-    /// Ending a transaction may use the reserve, so that a full disk does not block `read_committed` consumers.
+    /// Ending a transaction or a job may use the reserve, so that a full disk neither blocks `read_committed` consumers
+    /// nor keeps a queue from releasing its records.
     fn space_claim(&self, batches: &[RecordBatch]) -> SpaceClaim {
         let is_markers = batches.iter().all(|batch| batch.header.is_control());
-        let is_transactions = is_markers || self.partition.topic == TRANSACTIONS_TOPIC;
-        if is_transactions { self.claim.max(SpaceClaim::HalfOfReserve) } else { self.claim }
+        let ends_work =
+            is_markers || [TRANSACTIONS_TOPIC, SHARE_STATE_TOPIC].contains(&&*self.partition.topic);
+        if ends_work { self.claim.max(SpaceClaim::HalfOfReserve) } else { self.claim }
     }
 
     pub(super) fn check_space(&self, claim: SpaceClaim) -> Result<(), AppendError> {

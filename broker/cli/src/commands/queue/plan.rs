@@ -171,14 +171,19 @@ fn raised_value(entry: &ConfigEntry) -> Option<i32> {
     inherited.is_none_or(|inherited| own > inherited).then_some(own)
 }
 
-/// Explains a setting that is off in an existing topic, and that a topic created for a queue would have.
+/// Explains a setting in which an existing topic is worse for a queue than one that is created for it.
 fn shortcoming(topic: &str, entry: &ConfigEntry) -> Option<String> {
+    if entry.key == UNFINISHED_BYTES && entry.is_set() && entry.value.as_deref() == Some("0") {
+        return Some(format!(
+            "in topic {topic:?}, retention can delete unfinished jobs until you run \
+             `ottla config delete topic/{topic} {UNFINISHED_BYTES}`"
+        ));
+    }
     let (key, value) = QUEUE_TOPIC_DEFAULTS.into_iter().find(|(key, _)| *key == entry.key)?;
     if !matches!(entry.value.as_deref(), Some("0" | "false")) {
         return None;
     }
     let effect = match key {
-        UNFINISHED_BYTES => "retention can delete unfinished jobs",
         GROUP_HEADER_ENABLE => "a redrive needs --all-groups",
         _ => "producers cannot delay jobs",
     };

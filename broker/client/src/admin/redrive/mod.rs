@@ -9,7 +9,7 @@ mod read;
 mod write;
 
 use crate::{Admin, ApiError, ClientError, ConfigResource};
-use ottla_types::share::{DEAD_LETTER_TOPIC, GROUP_HEADER_ENABLE};
+use ottla_types::share::{DEAD_LETTER_TOPIC, GROUP_HEADER_ENABLE, redrive_group};
 use ottla_types::{ErrorCode, TopicPartition};
 use read::Stored;
 use std::collections::{BTreeMap, BTreeSet};
@@ -88,7 +88,7 @@ impl Admin {
                 "group {group:?} has no dead-letter topic: {DEAD_LETTER_TOPIC} is not set"
             ))
         })?;
-        let (committed, mut unread) = (self.group_offsets(&progress_group(group)).await?, BTreeMap::new());
+        let (committed, mut unread) = (self.group_offsets(&redrive_group(group)).await?, BTreeMap::new());
         let indexes = self.client.partitions(&topic, false).await?;
         let partitions: Vec<_> =
             indexes.into_iter().map(|index| TopicPartition::new(&topic, index)).collect();
@@ -101,7 +101,7 @@ impl Admin {
         if !options.dry_run && !is_copy {
             // This proves the permission to commit before anything is produced, and postpones the offsets' expiry.
             let starts = unread.iter().map(|(at, offsets)| (at.clone(), offsets.start)).collect();
-            self.commit_group_offsets(&progress_group(group), &starts).await?;
+            self.commit_group_offsets(&redrive_group(group), &starts).await?;
         }
         if !options.dry_run {
             writer = Some(Writer::new(self.client.clone(), options.delivery_timeout).await?);
@@ -163,7 +163,7 @@ impl Redrive {
         let may_commit = !self.is_copy || !self.report.redriven.is_empty();
         if self.writer.is_some() && may_commit {
             self.admin
-                .commit_group_offsets(&progress_group(&self.group), &[(at.clone(), position)].into())
+                .commit_group_offsets(&redrive_group(&self.group), &[(at.clone(), position)].into())
                 .await?;
         }
         offsets.start = position;
@@ -304,12 +304,8 @@ impl Redrive {
         }
         let message = format!(
             "it does not exist; create it, or skip its letters by resetting the offsets of group {:?}",
-            progress_group(&self.group)
+            redrive_group(&self.group)
         );
         Err(ClientError::refused(format!("partition {source}"), ApiError { code, message: Some(message) }))
     }
-}
-
-fn progress_group(group: &str) -> String {
-    format!("{group}.redrive")
 }

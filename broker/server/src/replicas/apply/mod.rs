@@ -20,6 +20,7 @@ use crate::replicas::topic_settings::TopicSettings;
 use ottla_core::fail_point;
 use ottla_core::metadata::{ConfigResourceKind, Image, ImageDelta, PartitionImage, TopicImage};
 use ottla_core::replication::{InitialFetchState, Leader, LogPosition, UpdateResult};
+use ottla_core::share::holds::{self, Hold};
 use ottla_protocol::fetch_response::Replicated;
 use ottla_storage::LogDirs;
 use ottla_types::{
@@ -52,6 +53,8 @@ pub struct ReplicaApplier {
     to_create: BTreeSet<TopicIdPartition>,
     /// Replicas in a hung directory that missed a change because a write held their lock, or that wait to follow.
     outdated: BTreeSet<TopicIdPartition>,
+    /// The holds of the declared queues, by the name of their topic.
+    holds: BTreeMap<String, BTreeSet<Hold>>,
 }
 
 /// The broker components that a [`ReplicaApplier`] updates.
@@ -89,6 +92,7 @@ impl ReplicaApplier {
             retries: BTreeSet::new(),
             to_create: BTreeSet::new(),
             outdated: BTreeSet::new(),
+            holds: BTreeMap::new(),
         };
         // Static quotas apply until the metadata overrides them.
         applier.apply_broker_settings(&Image::default());
@@ -266,7 +270,7 @@ impl ReplicaApplier {
         if let Some(hosted) = self.replicas.topic_by_id(topic.id) {
             return hosted;
         }
-        let settings = TopicSettings::resolve(image, &topic.name, self.me, &self.config);
+        let settings = self.settings_of(image, &topic.name);
         let metrics = self.metrics.topic(&topic.name);
         self.replicas.add_topic(Topic::new(topic.id, topic.name.clone(), Arc::new(settings), metrics))
     }
@@ -288,6 +292,7 @@ impl ReplicaApplier {
             guard.agreed_epoch = partition.unclean_epoch;
         }
         guard.is_fenced = topic.settings.load().is_read_only;
+        guard.holds.offsets.apply(&topic.settings.load().holds);
         guard.tier.relies_on_bucket = topic.settings.load().relies_on_bucket();
         if !self.apply_mirror(image, replica, &mut guard) {
             return;
@@ -394,12 +399,13 @@ impl ReplicaApplier {
     }
 
     /// Stores the new settings of the topics that `delta` reconfigures, and returns those topics.
-    fn resolve_settings(&self, image: &Image, delta: &ImageDelta) -> Vec<Arc<Topic>> {
+    fn resolve_settings(&mut self, image: &Image, delta: &ImageDelta) -> Vec<Arc<Topic>> {
         if delta.configs.is_empty() {
             return Vec::new();
         }
         self.apply_broker_settings(image);
-        let mut topics: BTreeSet<&str> = BTreeSet::new();
+        let with_other_holds = self.update_holds(image, delta);
+        let mut topics: BTreeSet<&str> = with_other_holds.iter().map(String::as_str).collect();
         let mut all = false;
         for resource in &delta.configs {
             match resource.kind {
@@ -414,9 +420,27 @@ impl ReplicaApplier {
             topics.into_iter().filter_map(|name| self.replicas.topic(name)).collect()
         };
         for topic in &changed {
-            topic.settings.store(Arc::new(TopicSettings::resolve(image, &topic.name, self.me, &self.config)));
+            topic.settings.store(Arc::new(self.settings_of(image, &topic.name)));
         }
         changed
+    }
+
+    fn settings_of(&self, image: &Image, topic: &str) -> TopicSettings {
+        TopicSettings::resolve(image, topic, self.me, &self.config).with_holds(
+            image,
+            topic,
+            self.holds.get(topic),
+        )
+    }
+
+    /// Follows the declarations of queues, and returns the topics whose holds have changed.
+    fn update_holds(&mut self, image: &Image, delta: &ImageDelta) -> Vec<String> {
+        if delta.configs.iter().all(|resource| resource.kind == ConfigResourceKind::Topic) {
+            return Vec::new();
+        }
+        let former = std::mem::replace(&mut self.holds, holds::by_topic(image, &self.config.static_settings));
+        let topics = former.keys().chain(self.holds.keys());
+        topics.filter(|topic| former.get(*topic) != self.holds.get(*topic)).cloned().collect()
     }
 
     fn apply_broker_settings(&self, image: &Image) {
@@ -439,6 +463,7 @@ impl ReplicaApplier {
             let Some(mut state) = self.lock_or_postpone(&replica) else { continue };
             // An outdated replica may not know yet that it has become a copy.
             state.is_fenced = settings.is_read_only || state.is_fenced && self.outdated.contains(&replica.id);
+            state.holds.offsets.apply(&settings.holds);
             state.tier.relies_on_bucket = settings.relies_on_bucket();
             fail_point!(
                 "follower-ignores-config-change",

@@ -105,7 +105,7 @@ pub const ROWS: &[Setting] = &[
     row("ottla.retention.arrival.enable", Kind::Boolean, "true", ANY, Medium, ClusterWide)
         .applied("Whether retention.ms counts from a record's arrival if that is later than its timestamp."),
     row("ottla.retention.unfinished.bytes", Kind::Long, "0", at_least(0), Medium, ClusterWide).applied(
-        "Size up to which a partition keeps the records that a share group has not finished; 0 keeps none.",
+        "Size up to which a partition keeps what share groups have not finished. Unless set, declared queues keep all.",
     ),
     row("preallocate", Kind::Boolean, "false", ANY, Medium, ClusterWide)
         .not_implemented("Whether new segment files are preallocated to their full size."),

@@ -50,6 +50,7 @@ pub(super) async fn describe_broker(context: &Context) -> BrokerReport {
     report.blocked_queues =
         broker.queues.blocked().into_iter().map(|(group, cause)| (group.to_string(), cause)).collect();
     hide_groups(&mut report, |group| context.may(Operation::Describe, Resource::group(group)));
+    add_backlogs(&mut report, context);
     let late = &mut report.late_transactions;
     report.hidden.late_transactions =
         remove_unless(late, |late| context.may_describe_topic(&late.topic)).len();
@@ -129,6 +130,16 @@ fn hide_groups(report: &mut BrokerReport, is_visible: impl Fn(&str) -> bool) {
     report.dead_letter_failures.truncate(MAX_FAILING_QUEUES);
     hidden.blocked_queues = remove_unless(&mut report.blocked_queues, |(group, _)| is_visible(group)).len();
     report.blocked_queues.truncate(MAX_FAILING_QUEUES);
+}
+
+fn add_backlogs(report: &mut BrokerReport, context: &Context) {
+    report.large_backlogs = context.broker.queues.large_backlogs();
+    let hidden = remove_unless(&mut report.large_backlogs, |backlog| {
+        context.may(Operation::Describe, Resource::group(&backlog.queue))
+            && context.may_describe_topic(&backlog.topic)
+    });
+    report.hidden.refusing_backlogs = hidden.iter().filter(|backlog| backlog.refuses_records).count();
+    report.large_backlogs.truncate(MAX_FAILING_QUEUES);
 }
 
 /// Returns the items that were removed.

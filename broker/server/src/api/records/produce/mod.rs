@@ -193,6 +193,7 @@ fn failed(index: i32, code: ErrorCode, error: Option<&ProduceFailed>) -> Partiti
         }
         Some(
             other @ (ProduceFailed::Append(_)
+            | ProduceFailed::Backlog
             | ProduceFailed::InternalTopic(_)
             | ProduceFailed::Mirrored { .. }
             | ProduceFailed::ReadOnly
