@@ -105,11 +105,14 @@ fn retention_of(state: &ReplicaState, log: &Log, tiered_end: Offset, now: Timest
         max_bytes: config.retention_bytes.try_into().ok(),
         local_bytes,
         limit_offset: if config.delete {
-            state.high_watermark().min(of_mirror.unwrap_or(Offset::MAX))
+            [of_mirror, state.holds.offsets.first_kept()]
+                .into_iter()
+                .flatten()
+                .fold(state.high_watermark(), Offset::min)
         } else {
             0
         },
-        first_unfinished: state.first_unfinished,
+        first_unfinished: state.first_needed(),
         unfinished_bytes: config.unfinished_bytes,
     }
 }
