@@ -166,6 +166,13 @@ groups:
         annotations:
           runbook: docs/alerts.md#ottlaqueueretentionnearlimit
           summary: 'Topic {{ $labels.topic }} of cluster {{ $labels.cluster }} uses {{ $value | humanizePercentage }} of its space for unfinished jobs'
+      - alert: OttlaQueueKeepsMuch
+        expr: max by (namespace, cluster, group, topic) (ottla_share_large_backlog_bytes) > 0
+        for: 5m
+        labels: {severity: warning}
+        annotations:
+          runbook: docs/alerts.md#ottlaqueuekeepsmuch
+          summary: 'Queue {{ $labels.group }} of cluster {{ $labels.cluster }} keeps {{ $value | humanize1024 }}B of {{ $labels.topic }} on a broker'
       - alert: OttlaQueueBlocked
         expr: max by (namespace, cluster, group) (ottla_share_group_blocked) > 0
         for: 5m

@@ -61,6 +61,7 @@ LETTER_FAILURES, STATE_FAILURES, QUEUE_MEMORY = (
     series(f"ottla_share_{name}", broker=1) for name in ("dead_letter_failures_total", "state_failures_total", "memory_bytes"))
 REMOVED = series("ottla_share_outcomes_total", broker=1, outcome="removed")
 RETAINED = series("ottla_share_retained_ratio", broker=1, topic="jobs")
+KEPT = series("ottla_share_large_backlog_bytes", broker=1, **QUEUE)
 BLOCKED = series("ottla_share_group_blocked", broker=1, group="workers")
 OLD = {"mirror": "old"}
 
@@ -216,6 +217,7 @@ INCIDENTS = [
     *(("QueueJobsRemoved", minutes, {REMOVED: value}, {}, "Cluster prod has removed jobs that a share group had not finished")
       for minutes, value in ((1, 10), (31, lambda minute: minute > 30))),
     ("QueueRetentionNearLimit", 5, {RETAINED: 0.85}, {"topic": "jobs"}, "Topic jobs of cluster prod uses 85% of its space for unfinished jobs"),
+    ("QueueKeepsMuch", 5, {KEPT: 2 << 30}, QUEUE, "Queue workers of cluster prod keeps 2GiB of jobs on a broker"),
     ("QueueBlocked", 5, {BLOCKED: 1}, {"group": "workers"}, "Share group workers of cluster prod is blocked by a limit of a broker"),
     ("DeadLettersFail", 12, {LETTER_FAILURES: counter}, {"broker": "1"}, "Broker 1 of cluster prod cannot write dead letters"),
     ("QueueStateFails", 12, {STATE_FAILURES: counter}, {"broker": "1"}, "Broker 1 of cluster prod cannot store the state of share groups"),
