@@ -2,6 +2,7 @@
 
 import pytest
 from test_cluster_durability import create, kill, on_leader, write
+from test_retention_arrival import wait_for_retention
 from world import clock
 
 from harness.cluster import Cluster
@@ -13,7 +14,7 @@ pytestmark = pytest.mark.ottla_only("the clock of a broker")
 EIGHT_DAYS_SECONDS = 8 * 24 * 3600
 
 
-def test_a_follower_whose_clock_runs_ahead_expires_records_and_can_still_lead(tmp_path):
+def test_a_follower_whose_clock_runs_ahead_keeps_its_records(tmp_path):
     def start_offset():
         return on_leader(cluster, lambda wire: list_offset(wire, "t", -2))["Offset"]
 
@@ -24,8 +25,8 @@ def test_a_follower_whose_clock_runs_ahead_expires_records_and_can_still_lead(tm
         create(cluster, [1, 2, 3])
         write(cluster, 5)
         wrong.set(EIGHT_DAYS_SECONDS)
-        eventually(lambda: int(follower.segments("t")[0].stem) == 5, 30)
+        wait_for_retention(cluster, 2)
         wrong.set(0)
         assert cluster.is_whole("t") and start_offset() == 0
         kill(cluster, 1)
-        assert (start_offset(), cluster.leader("t")) == (5, 2)
+        assert (start_offset(), cluster.leader("t")) == (0, 2)

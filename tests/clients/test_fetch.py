@@ -263,11 +263,11 @@ def test_retention_by_time_is_dynamic_and_empties_the_log(wire, make_topic):
     for _ in range(15):
         produce(wire, topic, batches.batch([b"x" * 100_000], timestamps=[old]))
     # Retention visits topics in the order of their names: when the later one is emptied, it has kept the first.
-    witness = make_topic(1, {"retention.ms": 60_000})
+    witness = make_topic(1, {"retention.ms": 1})
     produce(wire, witness, batches.batch([b"x"], timestamps=[old]))
     eventually(lambda: list_offset(wire, witness, EARLIEST)["Offset"] == 1)
     assert list_offset(wire, topic, EARLIEST)["Offset"] == 0
-    alter_config(wire, 2, topic, {"retention.ms": 60_000})
+    alter_config(wire, 2, topic, {"retention.ms": 1})
     eventually(lambda: list_offset(wire, topic, EARLIEST)["Offset"] == 15)
     assert produce(wire, topic, batches.batch([b"x"]))["BaseOffset"] == 15
 

@@ -10,6 +10,7 @@ from harness.acls import ALTER_CONFIGS, GROUP, READ, TOPIC, TOPIC_DENIED, WRITE,
 from harness.batches import batch
 from harness.cli import Shell
 from harness.queues import ACCEPT, GROUP_CONFIG, RELEASE, SETTINGS, Member, Queue, only_partition
+from harness.standby import COMPACTED
 from harness.transactions import COMMIT
 from harness.waiting import eventually
 from harness.wire import ERRORS, alter_config, create_topic, produce
@@ -107,9 +108,7 @@ def test_deleted_jobs_get_letters(queue, wire):
 
 
 def test_compacted_jobs_are_dead(queue, wire):
-    create_topic(
-        wire, queue.name, configs={"cleanup.policy": "compact", "segment.ms": "1", "min.cleanable.dirty.ratio": "0"}
-    )
+    create_topic(wire, queue.name, configs=COMPACTED | {"ottla.retention.unfinished.bytes": 0})
     queue.create()
     for timestamp in range(1000, 1040, 10):
         queue.write([(b"k", b"v")], timestamps=[timestamp])
@@ -124,7 +123,8 @@ def test_a_topic_keeps_unfinished_jobs_within_its_limit(queue, client):
             0
         ]["Offset"]
 
-    queue.create().shell(f"ottla config set topic/{queue.name} segment.ms=1 ottla.retention.unfinished.bytes=3500")
+    limits = "segment.ms=1 retention.ms=1 ottla.retention.unfinished.bytes=3500"
+    queue.create().shell(f"ottla config set topic/{queue.name} {limits}")
     for timestamp in range(1000, 1060, 10):
         queue.write([bytes(1000)], timestamps=[timestamp])
     queue.wait_for(dead=2, due=4)

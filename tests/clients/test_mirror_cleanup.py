@@ -8,6 +8,7 @@ from harness import batches
 from harness import partitions as at
 from harness.kafka_source import Source
 from harness.mirror import metric, offset_range, read_batches
+from harness.standby import BY_TIMESTAMPS
 from harness.transactions import COMMIT, Client
 from harness.waiting import eventually
 
@@ -154,7 +155,7 @@ def test_deleted_offsets_are_counted_and_leave_no_open_transaction(source, start
 def test_records_that_the_source_keeps_survive_retention_here(source, start_mirror, name, configs, days):
     source.create(name, configs=configs)
     at.write(source, name, "old", timestamps=days_ago(days))
-    mirror = start_mirror(source, name, target_settings={"log.retention.hours": 7 * 24})
+    mirror = start_mirror(source, name, target_settings={"log.retention.hours": 7 * 24, **BY_TIMESTAMPS})
     target = mirror.target
     mirror.wait_copied(name)
     mirror.promote(name)

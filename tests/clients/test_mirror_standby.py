@@ -6,7 +6,7 @@ from harness import batches
 from harness import partitions as at
 from harness.mirror import offset_range
 from harness.queues import ACCEPT, Member
-from harness.standby import COMPACTED, FOR_EVER, OLD, PROMOTE, SWITCH, commit, write_one_key
+from harness.standby import BY_TIMESTAMPS, COMPACTED, FOR_EVER, OLD, PROMOTE, SWITCH, commit, write_one_key
 from harness.transactions import COMMIT, Client
 from harness.waiting import eventually
 
@@ -16,7 +16,7 @@ pytestmark = pytest.mark.ottla_only("mirrors")
 @pytest.mark.parametrize(
     ("before", "after"),
     [
-        ({"retention.ms": 3_600_000}, FOR_EVER),
+        ({"retention.ms": 3_600_000, **BY_TIMESTAMPS}, FOR_EVER),
         ({**FOR_EVER, "retention.bytes": 1, "segment.ms": 1}, {"retention.bytes": -1}),
         ({**FOR_EVER, **COMPACTED}, {"cleanup.policy": "delete"}),
     ],
@@ -103,7 +103,7 @@ def test_only_a_trim_after_the_switch_reaches_the_former_source(sides):
 def test_each_cluster_keeps_a_retention_that_is_not_copied(sides):
     own = {"topic.properties.exclude": "retention.ms"}
     east, west = sides(own)
-    east.cluster.create("t", configs=FOR_EVER)
+    east.cluster.create("t", configs=FOR_EVER | BY_TIMESTAMPS)
     at.write(east.cluster, "t", "ab", timestamps=OLD)
     west.mirror.start().wait_copied("t")
     eventually(lambda: offset_range(west.cluster, "t") == (2, 2))

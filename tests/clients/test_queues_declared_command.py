@@ -74,7 +74,7 @@ def test_creating_a_queue_again_keeps_what_was_altered(shell, name):
 
 @pytest.mark.parametrize(("start", "jobs"), [("earliest", 2), pytest.param("latest", 0, marks=pytest.mark.long)])
 def test_an_existing_topic_keeps_its_settings(shell, start, jobs):
-    shell("ottla topic create $Q -c max.message.bytes=5000000")
+    shell("ottla topic create $Q -c max.message.bytes=5000000 -c ottla.retention.unfinished.bytes=0")
     shell("ottla produce $Q -H type=mail a b && ottla produce $Q c")
     before = shell.settings("topic/$Q")
     printed = shell(f"ottla queue create $Q --from {start} --filter type=mail 2>&1").decode()

@@ -2,6 +2,7 @@
 
 #![allow(clippy::unwrap_used, reason = "test helpers fail by panicking")]
 
+mod arrivals;
 mod case_insensitive;
 mod common;
 mod compaction;

@@ -9,6 +9,7 @@ REFRESH = "mirror.metadata.refresh.interval.ms"
 PROMOTE = "ottla mirror promote old --topics '.*' --quiet-period 200ms"
 SWITCH = f"{PROMOTE} --reverse"
 FOR_EVER = {"retention.ms": -1}
+BY_TIMESTAMPS = {"ottla.retention.arrival.enable": "false"}
 COMPACTED = {"cleanup.policy": "compact", "segment.ms": 1, "min.cleanable.dirty.ratio": 0}
 OLD = [1_000_000]
 
@@ -33,7 +34,7 @@ class Side:
 
     def wait_cleanup(self):
         """Waits for two passes of retention and of the cleaner."""
-        self.cluster.create("__expired")
+        self.cluster.create("__expired", configs=BY_TIMESTAMPS)
         self.cluster.create("__compacted", configs=COMPACTED)
         for count in (1, 2):
             at.write(self.cluster, "__expired", "w", timestamps=OLD)
