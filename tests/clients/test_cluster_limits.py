@@ -1,4 +1,4 @@
-"""Known limits of docs/concepts/guarantees.md that need a wrong clock."""
+"""A broker whose clock is wrong."""
 
 import pytest
 from test_cluster_durability import create, kill, on_leader, write

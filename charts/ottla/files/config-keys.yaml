@@ -409,6 +409,7 @@ Topic:
 - ottla.delivery.ttl.enable
 - ottla.placement.racks
 - ottla.read.only
+- ottla.retention.arrival.enable
 - ottla.retention.unfinished.bytes
 - preallocate
 - remote.log.copy.disable
