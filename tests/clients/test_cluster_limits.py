@@ -6,7 +6,6 @@ from test_retention_arrival import wait_for_retention
 from world import clock
 
 from harness.cluster import Cluster
-from harness.waiting import eventually
 from harness.wire import list_offset
 
 pytestmark = pytest.mark.ottla_only("the clock of a broker")
