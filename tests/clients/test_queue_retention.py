@@ -69,7 +69,7 @@ def fill(cluster, topic):
     for count in range(2000):
         answer = at.send(cluster, topic, batches.batch([os.urandom(200_000)]), retry=False)
         if code(answer) != "NONE":
-            assert (code(answer), "a queue keeps many records" in answer["ErrorMessage"]) == ("KAFKA_STORAGE_ERROR", True)
+            assert code(answer) == "KAFKA_STORAGE_ERROR" and "a queue keeps many records" in answer["ErrorMessage"]
             return count
     raise AssertionError("no record was refused")
 
