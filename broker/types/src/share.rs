@@ -14,6 +14,8 @@ pub const DEAD_LETTER_HEADER_PREFIX: &str = "__dlq.errors.";
 /// A letter for a range of removed records also has this header after the prefix, and [`RANGE_COUNT_HEADER`].
 pub const RANGE_LAST_OFFSET_HEADER: &str = "last.offset";
 pub const RANGE_COUNT_HEADER: &str = "record.count";
+/// The consumer group that holds the progress of a share group's redrives has that group's id with this suffix.
+pub const REDRIVE_GROUP_SUFFIX: &str = ".redrive";
 
 /// The group setting that declares a queue, which then subscribes to these topics without any member.
 pub const TOPICS: &str = "ottla.share.topics";
@@ -50,7 +52,7 @@ pub const QUEUE_TOPIC_DEFAULTS: [(&str, &str); 2] =
 /// The consumer group that stores how far the dead letters of `group` were redriven.
 #[must_use]
 pub fn redrive_group(group: &str) -> String {
-    format!("{group}.redrive")
+    format!("{group}{REDRIVE_GROUP_SUFFIX}")
 }
 
 /// The names in a value of [`TOPICS`].

@@ -191,7 +191,7 @@ pub const ROWS: &[Setting] = &[
     row("offsets.retention.check.interval.ms", Kind::Long, "600000", at_least(1), High, ReadOnly)
         .applied("Interval between checks for expired committed offsets."),
     row("offsets.retention.minutes", Kind::Int, "10080", at_least(1), High, ReadOnly)
-        .applied("Time the committed offsets of an empty group are retained."),
+        .applied("If set, the time after which unused committed offsets expire. Otherwise they are kept, and this is the time after which a group without members counts as abandoned."),
     row("offsets.topic.compression.codec", Kind::Int, "0", ANY, High, ReadOnly)
         .ignored("Codec of the offsets topic."),
     row("offsets.topic.num.partitions", Kind::Int, "50", at_least(1), High, ReadOnly)
