@@ -2,7 +2,7 @@
 
 use super::Check;
 use super::Level::{Note, Warning};
-use crate::{Admin, ClientError, ConfigResource, ResourceKind};
+use crate::{Admin, ClientError, ConfigEntry, ConfigResource, ResourceKind};
 use std::cmp::Ordering;
 use std::collections::BTreeMap;
 
@@ -42,7 +42,7 @@ type Settings = BTreeMap<String, String>;
 
 impl Check<'_> {
     pub(super) async fn broker_settings(&mut self) {
-        let ours = self.report.checked(Note, "this cluster's broker settings", read(self.here).await);
+        let ours = self.report.checked(Note, "this cluster's broker settings", read_own(self.here).await);
         let theirs = read(self.source.admin()).await;
         let theirs = self.report.checked(Note, "the source's broker settings, which are not copied", theirs);
         if let Some((ours, theirs)) = ours.as_ref().zip(theirs.as_ref()) {
@@ -91,10 +91,24 @@ fn number(settings: &Settings, key: &str) -> Option<u64> {
     settings.get(key)?.parse().ok()
 }
 
-/// The settings of the first broker.
+/// Offsets expire here only if their retention is set, so its default is no limit.
+async fn read_own(admin: &Admin) -> Result<Settings, ClientError> {
+    let mut entries = describe(admin).await?;
+    entries.retain(|entry| entry.key != "offsets.retention.minutes" || entry.source != "DEFAULT_CONFIG");
+    Ok(values(entries))
+}
+
 async fn read(admin: &Admin) -> Result<Settings, ClientError> {
+    describe(admin).await.map(values)
+}
+
+fn values(entries: Vec<ConfigEntry>) -> Settings {
+    entries.into_iter().filter_map(|entry| Some((entry.key, entry.value?))).collect()
+}
+
+/// The settings of the first broker.
+async fn describe(admin: &Admin) -> Result<Vec<ConfigEntry>, ClientError> {
     let broker = admin.client().broker_ids().await?.first().copied().unwrap_or_default();
     let resource = ConfigResource { kind: ResourceKind::Broker, name: broker.to_string() };
-    let entries = admin.describe_configs(&resource, None, false).await?;
-    Ok(entries.into_iter().filter_map(|entry| Some((entry.key, entry.value?))).collect())
+    admin.describe_configs(&resource, None, false).await
 }
