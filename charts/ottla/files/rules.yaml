@@ -105,6 +105,14 @@ groups:
             Group {{ $labels.group }} of cluster {{ $labels.cluster }} is {{ $value | humanizeDuration }} behind
             {{- range printf "topk(3, max by (topic) (ottla_group_topic_lag_seconds{namespace=%q, cluster=%q, group=%q}) > 600)"
             $labels.namespace $labels.cluster $labels.group | query }}; topic {{ .Labels.topic }}{{ end }}
+      - alert: OttlaRecordsMissed
+        # The lag has no age once all unread records are gone, so OttlaConsumerLag ends at this moment.
+        expr: max by (namespace, cluster, group) (ottla_group_missed_records{group!~"console-consumer-.*"}) > 0
+        for: 1m
+        labels: {severity: warning}
+        annotations:
+          runbook: docs/alerts.md#ottlarecordsmissed
+          summary: 'Retention has deleted records that group {{ $labels.group }} of cluster {{ $labels.cluster }} had not read'
       - alert: OttlaGroupsLeftOut
         expr: ottla_groups_left_out > 0 or ottla_share_groups_left_out > 0
         for: 5m

@@ -204,6 +204,8 @@ INCIDENTS = [
                         series("ottla_group_topic_lag_seconds", group="billing", topic="orders"): 900,
                         series("ottla_group_topic_lag_seconds", group="billing", topic="refunds"): 2},
      {"group": "billing"}, "Group billing of cluster prod is 15m 0s behind; topic orders"),
+    ("RecordsMissed", 1, {series("ottla_group_missed_records", group="billing"): 90}, {"group": "billing"},
+     "Retention has deleted records that group billing of cluster prod had not read"),
     *(("GroupsLeftOut", 5, {series(name, broker=1): 3}, {"broker": "1"}, "Broker 1 of cluster prod does not report the lag of all its groups")
       for name in ("ottla_groups_left_out", "ottla_share_groups_left_out")),
     ("CompactionFailed", 5, {series("ottla_cleaner_uncleanable_partitions", broker=1): 2}, {"broker": "1"},
