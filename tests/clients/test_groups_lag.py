@@ -141,6 +141,8 @@ def test_a_limit_leaves_out_groups_without_members_first(start_broker, limit):
     assert 'ottla_group_lag{group="console-consumer-1"}' not in seen
     assert seen["ottla_groups_left_out"] == ("2" if limit == "ottla.metrics.groups.max" else "3")
     reported(broker, "does not measure the lag of all groups")
+    status, text = ottla(broker, "cluster", "health", "--max-lag", "86400")
+    assert status == 1 and "does not measure the lag of all groups" in text and "is lagging" not in text, text
 
 
 @pytest.mark.own_security("relays a listener of its own")

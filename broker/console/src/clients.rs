@@ -47,6 +47,11 @@ impl App {
         Ok(Admin::new(self.gateway.connect(who.principal.clone(), who.peer, options).await?))
     }
 
+    /// Makes the user's next request open a new client.
+    pub fn forget_client(&self, who: &Identity) {
+        self.clients.0.borrow_mut().remove(&(who.principal.clone(), who.peer.ip()));
+    }
+
     pub async fn client_of(self: &Rc<Self>, who: &Identity) -> Result<Rc<UserClient>> {
         let key = (who.principal.clone(), who.peer.ip());
         if let Some(known) = self.clients.0.borrow().get(&key) {
@@ -64,12 +69,15 @@ impl App {
         let mut all = self.clients.0.borrow_mut();
         if all.len() < MAX_CLIENTS && !all.contains_key(&key) {
             all.insert(key.clone(), client.clone());
-            let (app, client) = (self.clone(), client.clone());
+            let (app, client) = (self.clone(), Rc::downgrade(&client));
             tokio::task::spawn_local(async move {
-                while client.used_at.get().elapsed() < IDLE_TIMEOUT {
-                    tokio::time::sleep_until(client.used_at.get() + IDLE_TIMEOUT).await;
+                while let Some(idle_at) = client.upgrade().map(|client| client.used_at.get() + IDLE_TIMEOUT) {
+                    if idle_at <= Instant::now() {
+                        app.clients.0.borrow_mut().remove(&key);
+                        return;
+                    }
+                    tokio::time::sleep_until(idle_at).await;
                 }
-                app.clients.0.borrow_mut().remove(&key);
             });
         }
         Ok(client)

@@ -40,6 +40,8 @@ struct App {
     searches: records::Slots,
     requests: Arc<Semaphore>,
     redriving: Mutex<()>,
+    /// Held while a large page is built.
+    large_page: Mutex<()>,
 }
 
 /// Serves the console until the process ends.
@@ -49,13 +51,14 @@ pub fn start(listener: std::net::TcpListener, gateway: Arc<Gateway>) -> std::io:
         ottla_runtime::Pool::exclude_this_thread();
         let runtime =
             tokio::runtime::Builder::new_current_thread().enable_all().max_blocking_threads(4).build()?;
-        let (clients, searches, redriving) = Default::default();
+        let (clients, searches, redriving, large_page) = Default::default();
         let app = Rc::new(App {
             schemas: schemas::Schemas::new(gateway.clone()),
             gateway,
             clients,
             searches,
             redriving,
+            large_page,
             requests: Semaphore::new(CONCURRENT_REQUESTS).into(),
         });
         tokio::task::LocalSet::new().block_on(&runtime, http::serve(listener, app))

@@ -69,6 +69,7 @@ async fn visit(app: &Rc<App>, who: Identity, path: &str, params: Params) -> Resu
         params,
         client,
         missing: Default::default(),
+        omissions: Default::default(),
         rights: Default::default(),
         _turn,
     })

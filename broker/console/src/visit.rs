@@ -12,7 +12,7 @@ use futures::future::join_all;
 use maud::Markup;
 use ottla_client::activity::{Activity, ManagedKind, ManagedResources, Query};
 use ottla_client::{Admin, ClientError, TopicDescription};
-use std::cell::Cell;
+use std::cell::{Cell, RefCell};
 use std::collections::BTreeMap;
 use std::rc::Rc;
 use std::time::Duration;
@@ -27,6 +27,8 @@ pub struct Visit {
     pub params: Params,
     pub client: Rc<UserClient>,
     pub missing: MissingBrokers,
+    /// Says what the page leaves out for lack of memory.
+    pub omissions: RefCell<Vec<String>>,
     pub rights: Cell<needs::Known>,
     /// The request's place among those of its user, and among all.
     pub _turn: [Option<tokio::sync::OwnedSemaphorePermit>; 2],
@@ -74,7 +76,11 @@ impl Visit {
 
     /// The reasons why this page may lack something. The brokers must have been asked before.
     pub fn warnings(&self) -> Vec<String> {
-        cut_off_warning(&self.app.gateway).into_iter().chain(self.missing.warnings()).collect()
+        cut_off_warning(&self.app.gateway)
+            .into_iter()
+            .chain(self.missing.warnings())
+            .chain(self.omissions.borrow().clone())
+            .collect()
     }
 
     /// The empty state of a list to which every broker contributes.

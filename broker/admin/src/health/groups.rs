@@ -1,4 +1,4 @@
-//! Finds the groups that are stuck, behind or not watched.
+//! Finds the groups that are stuck, behind or not watched, and those that have missed records.
 
 use super::{Findings, Problem, Subject, all_about, problem};
 use crate::text::{count, shell_word};
@@ -40,6 +40,11 @@ impl LagLimit {
 }
 
 impl Findings {
+    /// The list for a finding that contradicts any limit on the lag, or leaves it unchecked.
+    pub(super) const fn failing_if_explicit(&mut self, limit: LagLimit) -> &mut Vec<Problem> {
+        if limit.is_explicit() { &mut self.problems } else { &mut self.notices }
+    }
+
     pub(super) fn add_groups(&mut self, reports: &BTreeMap<i32, BrokerReport>, limit: LagLimit) {
         for report in reports.values() {
             self.problems
@@ -63,7 +68,9 @@ impl Findings {
             self.lagging_groups.push(group.group.clone());
         }
         self.notices.extend(all_about(stopped_consumers(&stopped), Subject::Groups));
-        self.notices.extend(reports.iter().filter_map(|(id, report)| left_out(*id, report)));
+        let findings = self.failing_if_explicit(limit);
+        findings.extend(reports.values().flat_map(|report| &report.groups).filter_map(missed_records));
+        findings.extend(reports.iter().filter_map(|(id, report)| left_out(*id, report)));
         if limit.is_explicit() {
             self.notices.extend(all_about(unknown_lag(reports), Subject::Groups));
         }
@@ -121,6 +128,26 @@ fn lagging(group: &GroupReport) -> Problem {
     .about(Subject::Group(group.group.clone()))
 }
 
+fn missed_records(group: &GroupReport) -> Option<Problem> {
+    let records = usize::try_from(group.missed_records).ok().filter(|records| *records > 0)?;
+    let mut detail = format!("retention has deleted {} that it had not read", count(records, "record"));
+    let mut listed = 0;
+    for (topic, partition, first, last) in &group.missed_ranges {
+        detail += &format!("; offsets {first} to {last} of {topic}-{partition}");
+        listed += last - first + 1;
+    }
+    if (1..group.missed_records).contains(&listed) {
+        detail += "; and more in other partitions";
+    }
+    let next = format!(
+        "`ottla group describe {}`; to continue with the records that are left, use `ottla group reset-offsets` \
+         with --to-current, and raise the topic's retention",
+        shell_word(&group.group, "GROUP")
+    );
+    let summary = format!("group {} has missed records", quote(&group.group));
+    Some(problem(summary, detail, next).about(Subject::Group(group.group.clone())))
+}
+
 fn stopped_consumers(groups: &[&GroupReport]) -> Option<Problem> {
     let furthest = groups.iter().max_by_key(|group| group.lag_ms)?;
     let names: Examples = groups.iter().map(|group| quote(&group.group)).collect();
@@ -140,7 +167,7 @@ fn left_out(broker: i32, report: &BrokerReport) -> Option<Problem> {
         problem(
             format!("broker {broker} does not measure the lag of all groups"),
             format!("its limits leave out {}", count(report.groups_left_out, "group")),
-            "delete abandoned groups, or raise ottla.metrics.groups.max and ottla.metrics.group.partitions.max",
+            "delete unused groups, or raise ottla.metrics.groups.max and ottla.metrics.group.partitions.max",
         )
     })
 }

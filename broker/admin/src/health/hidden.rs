@@ -32,6 +32,9 @@ impl Findings {
         for (summary, _) in candidates.into_iter().filter(|(_, is_found)| *is_found) {
             self.problems.push(problem(summary, DETAIL, NEXT));
         }
+        if any(&|hidden| hidden.groups_with_missed_records > 0) {
+            self.failing_if_explicit(limit).push(problem("a group has missed records", DETAIL, NEXT));
+        }
         if has_lag(LagVerdict::Notice) {
             self.notices.push(problem("a group without members is lagging", DETAIL, NEXT));
         }

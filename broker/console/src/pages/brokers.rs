@@ -1,5 +1,6 @@
 //! The brokers with their disks and restart permits, and the replicas that are moving between them.
 
+use super::size;
 use super::topics::settings;
 use super::{balance, tolerance};
 use crate::error::{Error, Result};
@@ -19,6 +20,7 @@ use ottla_client::{Admin, BrokerReport};
 use ottla_client::{
     BrokerStatus, ClientError, ConfigResource, LogDir, PermitDecision, PermitRequest, ResourceKind,
 };
+use ottla_server::console::Listing;
 use ottla_types::ErrorCode;
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -55,7 +57,8 @@ pub async fn list(visit: &Visit) -> Result<Page> {
         .balance_status()
         .await
         .unwrap_or_else(|error| Status { message: error.to_string(), ..Status::default() });
-    let moves = moves(&admin, &balancer).await.unwrap_or_else(|error| notice(Tone::Neutral, &error.message));
+    let moves =
+        moves(visit, &admin, &balancer).await.unwrap_or_else(|error| notice(Tone::Neutral, &error.message));
     let losses =
         tolerance::losses(&admin).await.unwrap_or_else(|error| notice(Tone::Neutral, &error.message));
     let body = html! {
@@ -173,11 +176,12 @@ async fn restart(visit: &Visit, admin: &Admin, broker: &BrokerStatus) -> Markup 
     } }
 }
 
-async fn moves(admin: &Admin, balancer: &Status) -> Result<Markup> {
+async fn moves(visit: &Visit, admin: &Admin, balancer: &Status) -> Result<Markup> {
     let (mut plans, mut moving) =
         (admin.move_plans().await?.unwrap_or_default(), admin.reassignments().await?);
     plans.retain(|plan| !plan.state.is_finished());
     if !moving.is_empty() {
+        size::require(visit, Listing::Topics)?;
         // Kafka's API names every topic to a client that may describe the cluster.
         let visible: BTreeSet<_> = admin.list_topics().await?.into_iter().map(|topic| topic.name).collect();
         moving.retain(|it| visible.contains(&it.partition.topic));

@@ -10,6 +10,7 @@ mod overview;
 mod produce;
 pub mod record;
 mod record_fields;
+mod size;
 mod tolerance;
 mod topics;
 mod transactions;
@@ -41,6 +42,7 @@ pub fn refuse_if_read_only(app: &App) -> Result<()> {
 
 pub async fn show(visit: &Visit) -> Result<Page> {
     needs::look_up(visit).await;
+    let _turn = size::take_turn(visit).await;
     let page = page(visit).await?;
     if needs::is_denied(visit, &visit.path) { Err(needs::denial()) } else { Ok(page) }
 }

@@ -1,6 +1,6 @@
 //! The overview: how the cluster is and what to do, its traffic, and where that comes from.
 
-use super::{groups, topics};
+use super::{groups, size, topics};
 use crate::error::Result;
 use crate::gaps::Absence;
 use crate::params::url;
@@ -14,6 +14,7 @@ use maud::{Markup, html};
 use ottla_admin::health::{self, Findings, Subject};
 use ottla_admin::text;
 use ottla_client::activity::{GroupActivity, Query};
+use ottla_server::console::Listing;
 use std::cmp::Reverse;
 
 const TOP_ROWS: usize = 5;
@@ -25,10 +26,10 @@ pub async fn page(visit: &Visit) -> Result<Page> {
         tokio::try_join!(
             visit.activity(Query::Traffic { topic: None, period }),
             topics::list::rows(visit),
-            groups::all(visit),
+            groups::find(visit, None, ""),
         )
     });
-    let (history, mut topics, mut groups) = match read {
+    let (history, mut topics, groups::Listed { mut groups, total: group_count }) = match read {
         Ok(read) => read,
         Err(error) => {
             return Ok(
@@ -48,7 +49,7 @@ pub async fn page(visit: &Visit) -> Result<Page> {
             ("Live brokers", number(history.len() + visit.missing.ids(Absence::Older).len())),
             ("Topics", number(topics.len())),
             ("Partitions", number(topics.iter().map(|row| row.topic.partitions.len()).sum::<usize>())),
-            ("Groups", format::or_dash(visit.missing.is_empty().then(|| number(groups.len())))),
+            ("Groups", format::or_dash(visit.missing.is_empty().then(|| number(group_count)))),
             ("On disk", format::or_dash(size.map(text::bytes))),
         ]))
         (graph::section(visit, "Traffic", html! {
@@ -71,6 +72,13 @@ pub async fn page(visit: &Visit) -> Result<Page> {
 }
 
 async fn check(visit: &Visit) -> Markup {
+    if !size::fits(visit, Listing::Topics) {
+        return verdict(
+            Tone::Neutral,
+            "Run `ottla cluster health` to check a cluster of this size.",
+            html! {},
+        );
+    }
     let checked = async { Result::Ok(health::check(visit.patient_admin().await?, None).await?) };
     let Findings { problems, notices, limits, lagging_groups, .. } = match checked.await {
         Ok(findings) => findings,

@@ -1,5 +1,6 @@
 //! Lists transactions, and ends those that block `read_committed` consumers.
 
+use super::size;
 use crate::error::{Error, Result};
 use crate::params::url;
 use crate::view::format::or_dash;
@@ -12,6 +13,7 @@ use maud::{Markup, html};
 use ottla_admin::time;
 use ottla_admin::transactions::{self, is_open};
 use ottla_client::{TransactionFilter, TransactionListing};
+use ottla_server::console::Listing;
 use ottla_types::TopicPartition;
 use std::collections::BTreeMap;
 
@@ -27,7 +29,14 @@ const COLUMNS: [Column<TransactionListing>; 6] = [
 ];
 
 pub async fn list(visit: &Visit) -> Result<Page> {
-    let (admin, shows_all) = (visit.admin(), visit.params.is_on("finished"));
+    let (admin, mut shows_all) = (visit.admin(), visit.params.is_on("finished"));
+    if shows_all && let Err(error) = size::require(visit, Listing::TransactionalIds) {
+        visit
+            .omissions
+            .borrow_mut()
+            .push(format!("This page shows only open transactions. {}", error.message));
+        shows_all = false;
+    }
     let states = transactions::OPEN_STATES.iter().filter(|_| !shows_all).map(ToString::to_string).collect();
     let filter = TransactionFilter { states, ..TransactionFilter::default() };
     let listed = visit.ask_brokers(async |id| admin.list_transactions_of([id], &filter).await).await?;

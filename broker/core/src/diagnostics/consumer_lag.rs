@@ -4,6 +4,7 @@
 //! and aborted records remain. A lag that was not measured is never 0: it is a positive lower bound, or absent.
 
 use ottla_types::{Offset, TimestampMs};
+use std::ops::Range;
 
 /// The contents of a partition from a group's position on.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -55,6 +56,18 @@ pub enum PartitionLag {
 #[must_use]
 pub fn committed_position(offset: Offset) -> Option<Offset> {
     (offset >= 0).then_some(offset)
+}
+
+/// The offsets that were deleted before a group had read them. `finished_offset` is a high watermark up to which only
+/// markers and aborted records followed the position, if one has been seen.
+#[must_use]
+pub fn missed_offsets(
+    committed: Offset,
+    finished_offset: Option<Offset>,
+    log_start_offset: Offset,
+) -> Option<Range<Offset>> {
+    let first_unread = finished_offset.map_or(committed, |finished| finished.max(committed));
+    (first_unread < log_start_offset).then_some(first_unread..log_start_offset)
 }
 
 impl PartitionLag {
@@ -175,6 +188,14 @@ mod tests {
         for caught_up in [at(10, TEN), at(7, FINISHED)] {
             assert_eq!(shown(caught_up), (Some(0), Some(0)));
         }
+    }
+
+    #[test]
+    fn deleted_offsets_are_missed_unless_they_are_known_to_have_held_no_record() {
+        assert_eq!(missed_offsets(10, None, 100), Some(10..100));
+        assert_eq!(missed_offsets(10, None, 10), None);
+        assert_eq!(missed_offsets(10, Some(11), 11), None);
+        assert_eq!(missed_offsets(10, Some(11), 100), Some(11..100));
     }
 
     #[test]

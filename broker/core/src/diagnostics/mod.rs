@@ -12,7 +12,7 @@ mod partition_health;
 
 pub use changes::Changes;
 pub use cluster::{ClusterEvents, EventCounts};
-pub use consumer_lag::{PartitionLag, Remainder, TotalLag, Unread, committed_position};
+pub use consumer_lag::{PartitionLag, Remainder, TotalLag, Unread, committed_position, missed_offsets};
 pub use follower_lag::{FollowerLags, Lag};
 pub use groups::{GroupEvent, GroupEventKind, GroupEvents, MemberName};
 pub use partition_health::{PartitionHealth, Replication};

@@ -15,6 +15,7 @@ const SESSION_MS: u64 = 10_000;
 fn harness() -> Harness {
     let mut harness = Harness::new(|settings| {
         settings.offsets_retention_ms = RETENTION_MS as i64;
+        settings.expires_stale_offsets = true;
         settings.offsets_retention_check_interval_ms = 1_000;
         settings.group_consumer_session_timeout_ms = SESSION_MS as i32;
     });

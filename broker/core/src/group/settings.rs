@@ -92,15 +92,17 @@ pub struct CoordinatorConfig {
     pub group_share: ShareSettings,
     /// Counted in UTF-16 code units, as in Kafka.
     pub offset_metadata_max_bytes: usize,
-    /// The value of `offsets.retention.minutes` in milliseconds.
+    /// The value of `offsets.retention.minutes` in milliseconds, after which an unused offset is stale.
     pub offsets_retention_ms: i64,
+    /// `offsets.retention.minutes` is set, so stale offsets expire as in Kafka. Otherwise they are kept.
+    pub expires_stale_offsets: bool,
     pub offsets_retention_check_interval_ms: u64,
     /// The value of `ottla.cleanup.paused`.
     pub is_cleanup_paused: bool,
 }
 
 impl CoordinatorConfig {
-    /// The retention of offsets, and of the state of unknown partitions; `None` while nothing expires.
+    /// The retention of the state of unknown partitions; `None` while nothing expires.
     #[must_use]
     pub fn retention_ms(&self) -> Option<i64> {
         (!self.is_cleanup_paused).then_some(self.offsets_retention_ms)
@@ -108,7 +110,7 @@ impl CoordinatorConfig {
 }
 
 impl Default for CoordinatorConfig {
-    /// Returns the defaults of Kafka 4.3.
+    /// Returns the defaults of Kafka 4.3, except that offsets do not expire.
     fn default() -> Self {
         Self {
             group_min_session_timeout_ms: 6_000,
@@ -130,6 +132,7 @@ impl Default for CoordinatorConfig {
             },
             offset_metadata_max_bytes: 4_096,
             offsets_retention_ms: 7 * 24 * 60 * 60 * 1_000,
+            expires_stale_offsets: false,
             offsets_retention_check_interval_ms: 600_000,
             is_cleanup_paused: false,
         }

@@ -3,6 +3,9 @@
 //! Each [`Use`] has a guaranteed minimum, and borrows beyond it from one common reserve. Counting never fails, so
 //! stored state loads whatever its size. Callers ask before they grow. Two that ask at the same moment may both be
 //! admitted, which exceeds a limit by one request for each thread at most.
+//!
+//! Abandoned groups keep nothing lasting from growing. Their memory is lent out, and the group coordinator then
+//! deletes as many of them as [`Ledger::abandoned_excess_bytes`] asks for.
 
 mod room;
 #[cfg(test)]
@@ -15,6 +18,9 @@ pub use uses::Use;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, AtomicUsize, Ordering::Relaxed};
 use uses::Borrowing;
+
+/// At most this fraction of the limit is lent out before the abandoned groups that hold it are deleted.
+const ABANDONED_LOAN_DIVISOR: usize = 4;
 
 /// The memory of one broker.
 #[derive(Debug)]
@@ -110,20 +116,58 @@ impl Ledger {
         }
     }
 
-    /// The memory that all other uses leave to `wanted`.
-    fn room_for(&self, wanted: &[Use]) -> Room {
-        let mut room = Room {
+    fn unclaimed_room(&self) -> Room {
+        Room {
             limit_bytes: self.limit_bytes(),
             shared_bytes: self.shared_bytes.load(Relaxed),
             claimed_bytes: 0,
-        };
+        }
+    }
+
+    /// The memory that all other uses leave to `wanted`.
+    fn room_for(&self, wanted: &[Use]) -> Room {
+        let mut room = self.unclaimed_room();
+        let displaces_groups = wanted.iter().all(|of| of.displaces_groups());
         let counts_brief_loans = wanted.iter().any(|of| of.borrowing() == Borrowing::Brief);
         for other in Use::ALL.into_iter().filter(|other| !wanted.contains(other)) {
-            let is_ignored = other.borrowing() == Borrowing::Brief && !counts_brief_loans;
-            let bytes = if is_ignored { 0 } else { self.with_takeover(other, self.used_bytes(other)) };
-            room.claim(other, bytes);
+            let bytes = match other {
+                Use::AbandonedGroups if displaces_groups => {
+                    self.used_bytes(other).saturating_sub(room.limit_bytes / ABANDONED_LOAN_DIVISOR)
+                }
+                // A page is counted before it asks the brokers, and must be able to receive their answers.
+                Use::Reports if wanted == [Use::Console] => 0,
+                _ if other.borrowing() == Borrowing::Brief && !counts_brief_loans => 0,
+                _ => self.used_bytes(other),
+            };
+            room.claim(other, self.with_takeover(other, bytes));
         }
         room
+    }
+
+    /// The memory of abandoned groups that other uses have taken. It is 0 while all fits beside the headroom.
+    pub fn abandoned_excess_bytes(&self) -> usize {
+        let abandoned_bytes = self.used_bytes(Use::AbandonedGroups);
+        let mut room = self.unclaimed_room();
+        for of in Use::ALL {
+            let bytes = match of {
+                // Both lie within one minimum.
+                Use::Offsets => self.used_bytes(of) + abandoned_bytes,
+                Use::AbandonedGroups => 0,
+                _ if of.displaces_groups() => self.used_bytes(of),
+                _ => 0,
+            };
+            room.claim(of, self.with_takeover(of, bytes));
+        }
+        let open_bytes = room.shared_bytes.saturating_sub(room.headroom_bytes());
+        let excess_bytes = room.claimed_bytes.saturating_sub(open_bytes);
+        let percent = 100 + self.account(Use::Offsets).takeover_percent.load(Relaxed);
+        excess_bytes.saturating_mul(100).div_ceil(percent).min(abandoned_bytes)
+    }
+
+    /// The memory that a broker must load, however low its limit is.
+    pub fn stored_bytes(&self) -> usize {
+        let others = [Use::Segments, Use::PendingOffsets, Use::Transactions, Use::Queues];
+        Use::METADATA.into_iter().chain(Use::GROUPS).chain(others).map(|of| self.used_bytes(of)).sum()
     }
 
     /// The size up to which `claimant` may fill a use at present.

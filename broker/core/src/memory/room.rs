@@ -61,7 +61,7 @@ pub struct Report {
 }
 
 impl Room {
-    const fn headroom_bytes(&self) -> usize {
+    pub(super) const fn headroom_bytes(&self) -> usize {
         self.limit_bytes / HEADROOM_DIVISOR
     }
 

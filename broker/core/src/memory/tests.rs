@@ -14,8 +14,10 @@ fn fill(ledger: &Ledger, of: Use, claimant: Claimant) -> usize {
 proptest! {
     #[test]
     fn in_any_order_each_use_gets_its_minimum_and_the_sum_is_bounded(
-        order in Just(Use::ALL.to_vec()).prop_shuffle(),
+        mut order in Just(Use::ALL.to_vec()).prop_shuffle(),
     ) {
+        // Nothing is admitted as an abandoned group.
+        order.retain(|of| *of != Use::AbandonedGroups);
         let ledger = Ledger::new(LIMIT, SHARED);
         let total = || order.iter().map(|of| ledger.used_bytes(*of)).sum::<usize>();
         let fill_all = |claimant| {
@@ -121,4 +123,34 @@ fn a_mirror_receives_its_largest_response_beside_a_full_reserve_unless_the_buffe
     assert_eq!(ledger.free_bytes(Use::Mirrors, Claimant::Running), LIMIT / 8);
     ledger.set(Use::Responses, 200 * MIB);
     assert_eq!(ledger.free_bytes(Use::Mirrors, Claimant::Running), 0);
+}
+
+#[test]
+fn abandoned_groups_give_way_only_once_their_memory_is_taken() {
+    for of in [Use::Offsets, Use::Topics, Use::Transactions, Use::Connections, Use::Queues] {
+        let ledger = Ledger::new(LIMIT, SHARED);
+        let full_bytes = ledger.limit_of(Use::Offsets, Claimant::New);
+        ledger.set(Use::AbandonedGroups, full_bytes);
+        assert_eq!(ledger.abandoned_excess_bytes(), 0);
+        assert!(ledger.fits(of, Claimant::New, 64 * MIB), "{of:?}");
+        ledger.set(of, 64 * MIB);
+        assert!((56 * MIB..=64 * MIB).contains(&ledger.abandoned_excess_bytes()), "{of:?}");
+    }
+}
+
+#[test]
+fn abandoned_groups_that_cannot_be_deleted_lend_a_quarter_of_the_limit() {
+    let ledger = Ledger::new(LIMIT, SHARED);
+    ledger.set(Use::AbandonedGroups, ledger.limit_of(Use::Offsets, Claimant::New));
+    assert_eq!(ledger.limit_of(Use::Offsets, Claimant::New), LIMIT / 4);
+}
+
+#[test]
+fn a_passing_load_deletes_no_abandoned_group() {
+    let ledger = Ledger::new(LIMIT, SHARED);
+    ledger.set(Use::AbandonedGroups, ledger.limit_of(Use::Offsets, Claimant::New));
+    for of in [Use::Responses, Use::Cleaner, Use::Console, Use::Reports] {
+        ledger.set(of, 50 * MIB);
+    }
+    assert_eq!(ledger.abandoned_excess_bytes(), 0);
 }

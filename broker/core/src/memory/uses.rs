@@ -15,6 +15,8 @@ pub enum Use {
     Segments,
     Members,
     Offsets,
+    /// Groups that have not been used for days, with their offsets. They give way to what lasts.
+    AbandonedGroups,
     PendingOffsets,
     Transactions,
     Connections,
@@ -28,6 +30,8 @@ pub enum Use {
     Cleaner,
     Mirrors,
     Console,
+    /// Scrapes, samples of groups and large pages of the console. Each is bounded by a fraction of the limit.
+    Reports,
     /// The measurements and the planning of the active controller.
     Balancer,
     /// The buffers of tiered storage, on a broker that has a bucket.
@@ -46,7 +50,7 @@ pub(super) enum Borrowing {
 }
 
 impl Use {
-    pub const ALL: [Self; 20] = [
+    pub const ALL: [Self; 22] = [
         Self::Topics,
         Self::Settings,
         Self::Acls,
@@ -54,6 +58,7 @@ impl Use {
         Self::Segments,
         Self::Members,
         Self::Offsets,
+        Self::AbandonedGroups,
         Self::PendingOffsets,
         Self::Transactions,
         Self::Connections,
@@ -65,12 +70,16 @@ impl Use {
         Self::Cleaner,
         Self::Mirrors,
         Self::Console,
+        Self::Reports,
         Self::Balancer,
         Self::Tier,
     ];
 
     /// The uses whose growth the controller admits for all brokers.
     pub const METADATA: [Self; 4] = [Self::Topics, Self::Settings, Self::Acls, Self::Users];
+
+    /// The uses that a group coordinator loads.
+    pub const GROUPS: [Self; 3] = [Self::Members, Self::Offsets, Self::AbandonedGroups];
 
     /// The label in metrics, and the name in the manual.
     #[must_use]
@@ -83,6 +92,7 @@ impl Use {
             Self::Segments => "segments",
             Self::Members => "group_members",
             Self::Offsets => "offsets",
+            Self::AbandonedGroups => "abandoned_groups",
             Self::PendingOffsets => "pending_offsets",
             Self::Transactions => "transactional_ids",
             Self::Connections => "connections",
@@ -94,6 +104,7 @@ impl Use {
             Self::Cleaner => "cleaner",
             Self::Mirrors => "mirrors",
             Self::Console => "console",
+            Self::Reports => "reports",
             Self::Balancer => "balancer",
             Self::Tier => "tiered_storage",
         }
@@ -116,6 +127,7 @@ impl Use {
             Self::Segments => "raise segment.bytes and segment.ms",
             Self::Members => "stop unused consumers, or add brokers and rebalance",
             Self::Offsets => "delete unused groups, or lower offsets.retention.minutes",
+            Self::AbandonedGroups => "delete unused groups",
             Self::PendingOffsets => "lower the producers' transaction.timeout.ms",
             Self::Transactions => "lower transactional.id.expiration.ms",
             Self::Connections => "close unused clients, or lower connections.max.idle.ms",
@@ -128,6 +140,7 @@ impl Use {
             Self::Cleaner => "lower log.cleaner.dedupe.buffer.size",
             Self::Mirrors => "pause some mirrors",
             Self::Console => "run fewer searches",
+            Self::Reports => "turn off ottla.metrics.partitions",
             Self::Balancer => "delete unused topics",
             Self::Tier => "tier fewer partitions",
         }
@@ -153,7 +166,7 @@ impl Use {
     /// The memory that this use can have whatever the others hold.
     pub(super) const fn minimum_bytes(self, limit_bytes: usize) -> usize {
         let per_kibibyte = match self {
-            Self::Segments | Self::Balancer | Self::Tier => 0,
+            Self::Segments | Self::AbandonedGroups | Self::Reports | Self::Balancer | Self::Tier => 0,
             Self::Acls | Self::Users => 2,
             Self::Settings | Self::Console => 4,
             Self::Offsets
@@ -183,6 +196,8 @@ impl Use {
             Self::Topics | Self::Console => return None,
             // These never refuse, or make room by slowing down or forgetting.
             Self::Segments
+            | Self::AbandonedGroups
+            | Self::Reports
             | Self::Producers
             | Self::FetchSessions
             | Self::Responses
@@ -209,6 +224,11 @@ impl Use {
         )
     }
 
+    /// True if abandoned groups give way to this use. A passing load must not cost a group its position.
+    pub(super) const fn displaces_groups(self) -> bool {
+        !matches!(self.borrowing(), Borrowing::Brief) || matches!(self, Self::FetchSessions)
+    }
+
     pub(super) const fn borrowing(self) -> Borrowing {
         match self {
             Self::Topics
@@ -220,13 +240,16 @@ impl Use {
             | Self::Offsets
             | Self::Transactions
             | Self::Connections => Borrowing::All,
-            Self::PendingOffsets | Self::Producers | Self::Queues | Self::Tier => Borrowing::Half,
+            Self::AbandonedGroups | Self::PendingOffsets | Self::Producers | Self::Queues | Self::Tier => {
+                Borrowing::Half
+            }
             Self::FetchSessions
             | Self::Responses
             | Self::Replication
             | Self::Cleaner
             | Self::Mirrors
             | Self::Console
+            | Self::Reports
             | Self::Balancer => Borrowing::Brief,
         }
     }

@@ -21,7 +21,15 @@ pub enum Query {
     Topics {
         name: Option<String>,
     },
+    /// Reports the groups, or the first of very many: those with members, and then those with the most lag.
     Groups {},
+    /// Like [`Self::Groups`], for the groups that match. Brokers up to 0.5.0 do not know this query.
+    MatchingGroups {
+        /// The groups must read this topic, and only their lag there is reported.
+        topic: Option<String>,
+        /// Their id, type or state must contain this text, in any case.
+        text: String,
+    },
     /// Reports the history of one topic, or of all that the client may describe.
     Traffic {
         topic: Option<String>,
@@ -77,6 +85,10 @@ pub enum ManagedKind {
 pub struct Activity {
     pub topics: Vec<TopicActivity>,
     pub groups: Vec<GroupActivity>,
+    /// The number of further groups, for which the broker's memory limit leaves no room in a response.
+    pub groups_left_out: usize,
+    /// The number of `groups` whose lag was not measured, for the same reason.
+    pub groups_unmeasured: usize,
     /// Bytes per second from producers.
     pub bytes_in: Series,
     /// Bytes per second to consumers.

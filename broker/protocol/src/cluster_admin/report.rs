@@ -144,6 +144,8 @@ pub struct HiddenFindings {
     pub stopped_lag_ms: Option<i64>,
     /// The number of groups that read a partition in which their lag is unknown.
     pub groups_with_unknown_lag: usize,
+    /// The number of groups whose unread records were deleted.
+    pub groups_with_missed_records: usize,
     /// The number of members that hold up a rebalance.
     pub awaited_members: usize,
     /// The number of share groups whose dead letters cannot be written.
@@ -187,6 +189,12 @@ pub struct GroupReport {
     pub lag: Option<i64>,
     /// The age of the oldest unread record, in milliseconds.
     pub lag_ms: Option<i64>,
+    /// The number of offsets that were deleted before the group had read them.
+    #[serde(default)]
+    pub missed_records: i64,
+    /// Topic, partition, and the first and last of those offsets, for a few of the partitions.
+    #[serde(default)]
+    pub missed_ranges: Vec<(String, i32, i64, i64)>,
 }
 
 /// A member that holds up a rebalance.

@@ -1,12 +1,10 @@
-//! Reads the present sizes of the topics that this broker leads, and the lag of the groups that it coordinates.
+//! Reads the present sizes of the topics that this broker leads, and the progress of a group that it coordinates.
 
 use super::Monitor;
 use crate::groups::positions::positions;
 use crate::replicas::{Partition, Topic};
-use ottla_core::diagnostics::{PartitionLag, TotalLag};
-use ottla_protocol::cluster_admin::activity::{GroupActivity, GroupProgress, TopicActivity};
+use ottla_protocol::cluster_admin::activity::{GroupProgress, TopicActivity};
 use ottla_types::ErrorCode;
-use std::collections::BTreeMap;
 use std::sync::Arc;
 
 impl Monitor {
@@ -42,45 +40,6 @@ impl Monitor {
         count
     }
 
-    pub async fn groups(&self) -> Vec<GroupActivity> {
-        let image = self.lag.metadata.image();
-        let mut groups = BTreeMap::new();
-        let (mut readers, mut read) = (Vec::new(), Vec::new());
-        for shard in self.groups.leased_shards() {
-            let inspected = shard.inspect(|machine| {
-                for group in machine.observe() {
-                    let activity = GroupActivity {
-                        id: group.group_id.to_string(),
-                        kind: group.group_type.name().to_owned(),
-                        state: group.state.to_owned(),
-                        members: group.members,
-                        lags: Vec::new(),
-                        has_hidden_topics: false,
-                    };
-                    groups.insert(group.group_id.clone(), activity);
-                    read.extend(positions(&image, &group).into_iter().filter(|position| !position.is_left));
-                    readers.resize(read.len(), group.group_id.clone());
-                }
-            });
-            // A shard that was just unloaded is reported by its new coordinator.
-            _ = inspected.await;
-        }
-        let mut lags = BTreeMap::<_, Vec<PartitionLag>>::new();
-        for ((group, position), (lag, _)) in readers.iter().zip(&read).zip(self.lag.measure(&read).await) {
-            lags.entry((group, &position.topic)).or_default().push(lag);
-        }
-        let of_logs = lags
-            .into_iter()
-            .map(|((group, topic), lags)| (group.clone(), topic.clone(), TotalLag::of(lags).records));
-        let of_queues = self.queues.lags().into_iter().map(|((group, topic), lag)| (group, topic, lag));
-        for (group, topic, lag) in of_logs.chain(of_queues) {
-            if let Some(group) = groups.get_mut(&group) {
-                group.lags.push((topic.to_string(), lag.map(i64::unsigned_abs)));
-            }
-        }
-        groups.into_values().collect()
-    }
-
     /// The progress of one group in the visible topics. A group that does not exist has an empty one.
     ///
     /// # Errors
@@ -105,8 +64,9 @@ impl Monitor {
         }
         let inspected = shard.inspect(|machine| {
             machine
-                .observe()
-                .find(|group| **group.group_id == *group_id)
+                .observe_from(group_id)
+                .next()
+                .filter(|group| **group.group_id == *group_id)
                 .map(|group| positions(&image, &group))
         });
         let Some(mut positions) = inspected.await? else { return Ok(progress) };

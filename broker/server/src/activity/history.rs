@@ -86,10 +86,19 @@ impl<K: Ord, const N: usize, const LIMIT: usize> Busiest<K, N, LIMIT> {
                 (is_watched(&key), if histories.is_some() { (2.0 * rank + 1.0) as u64 } else { rank as u64 });
             (priority, key, values, rank, histories)
         });
-        let mut ranked: Vec<_> = ranked.collect();
-        ranked.sort_unstable_by_key(|(priority, ..)| std::cmp::Reverse(*priority));
-        ranked.truncate(LIMIT);
-        for (_, key, values, rank, histories) in ranked {
+        let keep_busiest = |kept: &mut Vec<((bool, u64), _, _, _, _)>| {
+            kept.sort_unstable_by_key(|(priority, ..)| std::cmp::Reverse(*priority));
+            kept.truncate(LIMIT);
+        };
+        let mut kept = Vec::new();
+        for subject in ranked {
+            kept.push(subject);
+            if kept.len() >= 16 * LIMIT {
+                keep_busiest(&mut kept);
+            }
+        }
+        keep_busiest(&mut kept);
+        for (_, key, values, rank, histories) in kept {
             let mut histories =
                 histories.unwrap_or_else(|| Box::new(std::array::from_fn(|_| History::default())));
             histories.iter_mut().zip(values).for_each(|(history, value)| history.record(time_ms, value));

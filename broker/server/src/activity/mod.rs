@@ -1,6 +1,7 @@
 //! Samples traffic, latency and lag for the console's graphs. The samples are kept only in memory.
 
 mod current;
+pub mod groups;
 mod history;
 pub mod managed;
 
@@ -9,6 +10,7 @@ use crate::groups::lag::LagMeter;
 use crate::metrics::{BucketCounts, Metrics, OTHER_TOPICS};
 use crate::queues::Queues;
 use history::{Busiest, History};
+use ottla_core::memory::Ledger;
 use ottla_protocol::cluster_admin::activity::{Activity, Period, merge};
 use parking_lot::Mutex;
 use std::collections::{BTreeMap, VecDeque};
@@ -34,6 +36,9 @@ pub struct Monitor {
     groups: Arc<GroupCoordinator>,
     queues: Arc<Queues>,
     lag: LagMeter,
+    ledger: Arc<Ledger>,
+    /// Locked while the list is built.
+    group_list: tokio::sync::Mutex<Option<Arc<groups::GroupList>>>,
     state: Mutex<State>,
     enabled: Notify,
     pub managed: managed::Declarations,
@@ -49,7 +54,7 @@ struct State {
     broker: Box<[History; 4]>,
     topics: Busiest<String, 2, MAX_TOPICS>,
     /// The key is a group and a topic, because a client may be allowed to see only some of the topics.
-    lags: Busiest<(String, String), 1, MAX_LAGS>,
+    lags: Busiest<(Arc<str>, Arc<str>), 1, MAX_LAGS>,
     /// The topics and groups whose graphs were requested last.
     watched: VecDeque<String>,
     lag_watched_until_ms: u64,
@@ -82,9 +87,10 @@ impl Monitor {
         groups: Arc<GroupCoordinator>,
         queues: Arc<Queues>,
         lag: LagMeter,
+        ledger: Arc<Ledger>,
     ) -> Arc<Self> {
-        let (state, enabled, managed) = Default::default();
-        Arc::new(Self { metrics, groups, queues, lag, state, enabled, managed })
+        let (group_list, state, enabled, managed) = Default::default();
+        Arc::new(Self { metrics, groups, queues, lag, ledger, group_list, state, enabled, managed })
     }
 
     /// Lets [`Self::run`] begin, so that a cluster without any console takes no samples.
@@ -117,6 +123,7 @@ impl Monitor {
                 self.record_lags(time_ms).await;
             }
             self.state.lock().sampled_ms = time_ms;
+            self.forget_groups();
         }
     }
 
@@ -154,11 +161,11 @@ impl Monitor {
 
     async fn record_lags(&self, time_ms: u64) {
         let groups = self.groups().await;
-        let samples = groups.iter().flat_map(|group| {
+        let samples = groups.rows.iter().flat_map(|group| {
             group.lags.iter().map(|(topic, lag)| ((group.id.clone(), topic.clone()), [*lag]))
         });
         let State { lags, watched, .. } = &mut *self.state.lock();
-        lags.record(time_ms, samples, |(group, _)| watched.contains(group));
+        lags.record(time_ms, samples, |(group, _)| watched.iter().any(|name| **name == **group));
     }
 
     /// The history of the whole broker.
@@ -195,7 +202,7 @@ impl Monitor {
         let mut unknown = Vec::new();
         state.watch(group);
         state.lag_watched_until_ms = self.lag.clock.now_ms() + WATCHED_FOR_MS;
-        for (_, [lag]) in state.lags.iter().filter(|((id, topic), _)| id == group && is_visible(topic)) {
+        for (_, [lag]) in state.lags.iter().filter(|((id, topic), _)| **id == *group && is_visible(topic)) {
             let series = lag.series(period, state.sampled_ms);
             unknown.extend(
                 series

@@ -76,7 +76,7 @@ pub(super) async fn sized(
 pub(super) async fn whole(context: &Context, build: impl Future<Output: IntoResponse>) -> Response {
     let used = |of| context.broker.config.memory.ledger.used_bytes(of);
     let bytes = match context.key {
-        ApiKey::ListGroups => (used(Use::Members) + used(Use::Offsets)) / 4,
+        ApiKey::ListGroups => Use::GROUPS.map(used).iter().sum::<usize>() / 4,
         ApiKey::ListTransactions => used(Use::Transactions) / 3,
         ApiKey::DescribeProducers => used(Use::Producers) / 4,
         ApiKey::DescribeAcls => used(Use::Acls) / 3,

@@ -123,6 +123,7 @@ async fn load(parts: &NodeDependencies<'_>, me: NodeId, mode: &BootstrapMode) ->
         (quorum, image) = (quorum.start_over(generation)?, Image::default());
         parts.peers.iter().for_each(|peers| peers.describe_log(quorum.summary()));
     }
+    config.memory.check_state_fits(stored.memory_on(me.broker()).into_iter().map(|(_, bytes)| bytes).sum());
     // Recovery may take long, and the caller must be able to abandon it for a signal.
     let loading = (config.clone(), dirs.clone(), stored.clone());
     let loaded =

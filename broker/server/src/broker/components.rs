@@ -166,7 +166,13 @@ impl Base {
                 peers: peers.clone(),
                 registration: registration.clone(),
             }),
-            activity: Monitor::new(metrics.clone(), groups.clone(), queues.clone(), lag),
+            activity: Monitor::new(
+                metrics.clone(),
+                groups.clone(),
+                queues.clone(),
+                lag,
+                config.memory.ledger.clone(),
+            ),
             tier: self.tier.clone(),
             console_sessions: Arc::default(),
             mirrors,
@@ -314,6 +320,7 @@ impl Base {
         }
         tasks.spawn(pooled(services.groups.clone().follow_metadata()));
         tasks.spawn(pooled(services.groups.clone().run_timers()));
+        tasks.spawn(pooled(services.groups.clone().make_room()));
         tasks.spawn(pooled(services.transactions.clone().run()));
         tasks.spawn(pooled(services.stall_watch.clone().run()));
         tasks.spawn(pooled(services.queues.clone().run()));

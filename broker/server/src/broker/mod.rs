@@ -131,10 +131,9 @@ impl Broker {
         let http = bind_http(&config)?;
         let config = Arc::new(config.with_bound_ports(&listeners));
 
-        let metrics = Arc::new(Metrics::new(MetricsOptions {
-            topics_max: config.metrics_topics_max,
-            partitions: config.partition_metrics,
-        }));
+        let options =
+            MetricsOptions { topics_max: config.metrics_topics_max, partitions: config.partition_metrics };
+        let metrics = Arc::new(Metrics::new(options).with_memory(config.memory.ledger.clone()));
         let (peers, peer_failures) = Peers::new(&config, &tls);
         let registration = Arc::new(Registration::new(config.node_id));
         let replicas = Arc::new(Replicas::new(activities));

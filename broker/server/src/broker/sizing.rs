@@ -36,6 +36,7 @@ pub(super) async fn run(broker: Arc<Services>, resize_network: impl Fn(usize, us
     loop {
         memory.ledger.set(Use::Segments, broker.dirs.segment_count() * SEGMENT_BYTES);
         memory.ledger.update_allowances();
+        memory.check_state_fits(0);
         resize_network(memory.frame_bytes(), memory.request_bytes());
         broker.admission.resize();
         size_fetch_sessions(&broker);

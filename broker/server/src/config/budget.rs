@@ -7,6 +7,7 @@
 use ottla_core::memory::{Claimant, Ledger, Use};
 use ottla_types::limits;
 use std::sync::Arc;
+use std::sync::atomic::{AtomicUsize, Ordering::Relaxed};
 
 const MIB: usize = 1 << 20;
 
@@ -56,6 +57,19 @@ fn shared_bytes(limit_bytes: usize) -> usize {
     rest_bytes.clamp(limit_bytes / 5 * 3, limit_bytes / 4 * 3)
 }
 
+/// The smallest round memory limit at which `state_bytes` stay below the warning at 80% of the reserve.
+fn needed_limit_bytes(state_bytes: usize) -> usize {
+    let reserve_bytes = |limit_bytes| {
+        Ledger::new(limit_bytes, shared_bytes(limit_bytes)).limit_of(Use::Topics, Claimant::New)
+    };
+    let step_bytes = (state_bytes / 32).next_power_of_two().max(16 * MIB);
+    let mut limit_bytes = state_bytes.next_multiple_of(step_bytes);
+    while reserve_bytes(limit_bytes) / 5 * 4 < state_bytes {
+        limit_bytes += step_bytes;
+    }
+    limit_bytes
+}
+
 /// The limits of a broker's memory. Clones share one ledger, and all of them follow [`Self::resize`].
 #[derive(Debug, Clone)]
 pub struct MemoryBudget {
@@ -64,16 +78,43 @@ pub struct MemoryBudget {
     pub(super) configured_request_bytes: Option<usize>,
     /// The value of `socket.request.max.bytes`, if it is set.
     pub(super) configured_frame_bytes: Option<usize>,
+    /// The size of the state in the last message that it does not fit; 0 if there was none at this limit.
+    pub(super) reported_state_bytes: Arc<AtomicUsize>,
 }
 
 impl MemoryBudget {
     pub fn of_limit(limit_bytes: usize) -> Self {
         let ledger = Arc::new(Ledger::new(limit_bytes, shared_bytes(limit_bytes)));
-        Self { ledger, configured_request_bytes: None, configured_frame_bytes: None }
+        Self {
+            ledger,
+            configured_request_bytes: None,
+            configured_frame_bytes: None,
+            reported_state_bytes: Arc::default(),
+        }
     }
 
     pub fn resize(&self, limit_bytes: usize) {
         self.ledger.resize(limit_bytes, shared_bytes(limit_bytes));
+        self.reported_state_bytes.store(0, Relaxed);
+    }
+
+    /// Logs how much memory the broker needs if its stored state does not fit, and again whenever that has grown.
+    /// `unloaded_bytes` is an estimate of the state that is about to be loaded.
+    pub fn check_state_fits(&self, unloaded_bytes: usize) {
+        let (state_bytes, limit_bytes) = (self.ledger.stored_bytes() + unloaded_bytes, self.limit_bytes());
+        let has_grown = |reported: usize| (state_bytes > reported + reported / 16).then_some(state_bytes);
+        if state_bytes > shared_bytes(limit_bytes)
+            && self.reported_state_bytes.fetch_update(Relaxed, Relaxed, has_grown).is_ok()
+        {
+            tracing::error!(
+                "the stored state takes about {} MiB and does not fit into the memory limit of {} MiB, so the broker \
+                 may be killed; it needs a memory limit of at least {} MiB; raise the limit of its container, and \
+                 ottla.memory.bytes if that is set",
+                state_bytes / MIB,
+                limit_bytes / MIB,
+                needed_limit_bytes(state_bytes) / MIB
+            );
+        }
     }
 
     /// The memory limit of the whole process.
@@ -203,6 +244,16 @@ mod tests {
                     "{of:?}"
                 );
             }
+        }
+    }
+
+    #[test]
+    fn the_needed_limit_holds_the_state_without_a_warning_and_is_not_much_larger() {
+        for state_bytes in [50 * MIB, 200 * MIB, 5_000 * MIB] {
+            let limit_bytes = needed_limit_bytes(state_bytes);
+            let reserve_bytes =
+                MemoryBudget::of_limit(limit_bytes).ledger.limit_of(Use::Topics, Claimant::New);
+            assert!((65..=80).contains(&(state_bytes * 100 / reserve_bytes)), "{state_bytes}: {limit_bytes}");
         }
     }
 

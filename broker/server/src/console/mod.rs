@@ -2,9 +2,11 @@
 //!
 //! The console is the crate `ottla-console`. It has no other access to the cluster, and so no rights of its own.
 
+mod listings;
 pub(crate) mod peer;
 pub(crate) mod sessions;
 
+pub use listings::{Listing, PageMemory};
 pub use sessions::SESSION_LIFETIME_MS;
 
 use crate::authentication::Authenticator;

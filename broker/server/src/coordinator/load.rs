@@ -1,18 +1,67 @@
 //! Loads a coordinator's shard by replaying its partition.
 
+use crate::config::MemoryBudget;
 use crate::network::LogLimit;
 use crate::replicas::Partition;
 use bytes::Bytes;
+use ottla_core::memory::Use;
 use ottla_records::{RecordBatch, split};
 use ottla_types::Offset;
 use std::sync::Arc;
+use std::sync::atomic::{AtomicUsize, Ordering::Relaxed};
 use std::time::Duration;
-use tokio::sync::Semaphore;
+use tokio::sync::{Semaphore, SemaphorePermit};
 
 const READ_BYTES: u64 = 4 << 20;
 
 /// The pause before a failed load is tried again.
 const RETRY_BACKOFF: Duration = Duration::from_secs(1);
+
+/// Shards of one coordinator that load at a time; each needs a read buffer.
+const CONCURRENT_LOADS: usize = 2;
+
+/// Lets the shards of one coordinator take turns, and foresees whether they will fit into memory.
+#[derive(Debug)]
+pub struct Loads {
+    permits: Semaphore,
+    memory: MemoryBudget,
+    /// The uses of memory that the shards fill.
+    uses: &'static [Use],
+    /// The number of shards on this broker, and of those that wait for their turn.
+    pub(super) shards: AtomicUsize,
+    waiting: AtomicUsize,
+}
+
+/// Counts a shard as waiting until it is dropped.
+struct Waiting<'a>(&'a AtomicUsize);
+
+impl Drop for Waiting<'_> {
+    fn drop(&mut self) {
+        self.0.fetch_sub(1, Relaxed);
+    }
+}
+
+impl Loads {
+    pub(super) fn new(memory: MemoryBudget, uses: &'static [Use]) -> Self {
+        let (shards, waiting) = Default::default();
+        Self { permits: Semaphore::new(CONCURRENT_LOADS), memory, uses, shards, waiting }
+    }
+
+    async fn take_turn(&self) -> Option<SemaphorePermit<'_>> {
+        self.waiting.fetch_add(1, Relaxed);
+        let _waiting = Waiting(&self.waiting);
+        self.permits.acquire().await.ok()
+    }
+
+    /// Assumes that the waiting shards are like the others. A small sample could be one large group, and proves nothing.
+    fn check_memory(&self) {
+        let loaded_bytes: usize = self.uses.iter().map(|of| self.memory.ledger.used_bytes(*of)).sum();
+        let waiting = self.waiting.load(Relaxed);
+        let begun = self.shards.load(Relaxed).saturating_sub(waiting).max(1);
+        let is_telling = loaded_bytes > self.memory.limit_bytes() / 3;
+        self.memory.check_state_fits(if is_telling { loaded_bytes / begun * waiting } else { 0 });
+    }
+}
 
 /// A shard that is rebuilt from its log. The methods that change it run on a blocking thread.
 pub trait Replay: Send + Sync + 'static {
@@ -34,13 +83,13 @@ pub trait Replay: Send + Sync + 'static {
 /// Replays the log and opens the shard for requests. After a failed read the replay continues from there, for as long
 /// as this broker leads the partition; meanwhile clients get `COORDINATOR_LOAD_IN_PROGRESS`. Returns whether
 /// the shard was opened.
-pub async fn load<S: Replay>(shard: Arc<S>, loads: Arc<Semaphore>) -> bool {
+pub async fn load<S: Replay>(shard: Arc<S>, loads: Arc<Loads>) -> bool {
     let mut offset = 0;
     while shard.is_current() {
-        let permit = loads.acquire().await;
-        let loading = shard.clone();
+        let permit = loads.take_turn().await;
+        let (loading, all) = (shard.clone(), loads.clone());
         let attempt = ottla_runtime::spawn_blocking(move || {
-            let replayed = replay_from(&*loading, &mut offset);
+            let replayed = replay_from(&*loading, &all, &mut offset);
             replayed.inspect(|_| loading.finish_loading()).map_err(|error| (error, offset))
         });
         match attempt.await {
@@ -63,7 +112,7 @@ pub async fn load<S: Replay>(shard: Arc<S>, loads: Arc<Semaphore>) -> bool {
     false
 }
 
-fn replay_from(shard: &impl Replay, position: &mut Offset) -> Result<u64, String> {
+fn replay_from(shard: &impl Replay, loads: &Loads, position: &mut Offset) -> Result<u64, String> {
     let mut records = 0;
     loop {
         let mut offset = *position;
@@ -85,6 +134,7 @@ fn replay_from(shard: &impl Replay, position: &mut Offset) -> Result<u64, String
             let batch = batch.map_err(|error| error.to_string())?;
             records += shard.replay_batch(&batch, offset)?;
             *position = batch.header.next_offset();
+            loads.check_memory();
         }
         if *position <= offset {
             return Err(format!("nothing can be read at offset {offset}"));

@@ -4,7 +4,7 @@
 //! awaits replication, the shard's task appends whatever was decided since its last turn as one batch. That task
 //! also follows the high watermark and runs the timers.
 
-use super::load::{Replay, load};
+use super::load::{Loads, Replay, load};
 use crate::process::clock::Clock;
 use crate::replicas::{AppendOptions, Partition, Wait};
 use ottla_core::coordinator::codec::RecordError;
@@ -22,7 +22,6 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::task::{Context, Poll, Waker};
 use std::time::Duration;
-use tokio::sync::Semaphore;
 use tokio::time::{Instant, Sleep};
 
 /// The longest sleep of a shard's task, which keeps its deadline representable.
@@ -148,7 +147,7 @@ impl<M: StateMachine> Shard<M> {
     }
 
     /// Loads the shard and drives it until it is unloaded or the leadership ends.
-    pub(super) async fn run(self: Arc<Self>, loads: Arc<Semaphore>) {
+    pub(super) async fn run(self: Arc<Self>, loads: Arc<Loads>) {
         if load(self.clone(), loads).await {
             let mut timer = std::pin::pin!(tokio::time::sleep(Duration::ZERO));
             poll_fn(|cx| self.poll_turn(timer.as_mut(), cx)).await;

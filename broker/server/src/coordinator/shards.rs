@@ -1,22 +1,21 @@
 //! The shards that one coordinator has on this broker, by their partition of its topic.
 
 use super::StateTopic;
-use super::load::Replay;
+use super::load::{Loads, Replay};
 use super::shard::{Shard, StateMachine};
+use crate::config::MemoryBudget;
 use crate::membership::lease::Lease;
 use crate::process::clock::Clock;
 use crate::replicas::{Partition, Replicas};
+use ottla_core::memory::Use;
 use ottla_core::metadata::Image;
 use ottla_runtime::pooled;
 use ottla_types::{ErrorCode, LeaderEpoch};
 use parking_lot::RwLock;
 use std::collections::BTreeMap;
 use std::sync::Arc;
-use tokio::sync::Semaphore;
+use std::sync::atomic::Ordering::Relaxed;
 use tokio::task::JoinSet;
-
-/// Shards of one coordinator that load at a time; each needs a read buffer.
-const CONCURRENT_LOADS: usize = 2;
 
 /// Only one task may add and remove shards.
 #[derive(Debug)]
@@ -24,13 +23,20 @@ pub struct Shards<S> {
     topic: StateTopic,
     pub lease: Arc<Lease>,
     replicas: Arc<Replicas>,
-    pub loads: Arc<Semaphore>,
+    pub loads: Arc<Loads>,
     by_partition: RwLock<BTreeMap<i32, Arc<S>>>,
 }
 
 impl<S: Replay> Shards<S> {
-    pub fn new(topic: StateTopic, lease: Arc<Lease>, replicas: Arc<Replicas>) -> Self {
-        let loads = Arc::new(Semaphore::new(CONCURRENT_LOADS));
+    /// The shards fill these `uses` of `memory`.
+    pub fn new(
+        topic: StateTopic,
+        lease: Arc<Lease>,
+        replicas: Arc<Replicas>,
+        memory: MemoryBudget,
+        uses: &'static [Use],
+    ) -> Self {
+        let loads = Arc::new(Loads::new(memory, uses));
         Self { topic, lease, replicas, loads, by_partition: RwLock::default() }
     }
 
@@ -70,6 +76,7 @@ impl<S: Replay> Shards<S> {
         self.by_partition
             .write()
             .extend(added.iter().map(|shard| (shard.replica().id.partition, shard.clone())));
+        self.loads.shards.store(self.by_partition.read().len(), Relaxed);
         added
     }
 }

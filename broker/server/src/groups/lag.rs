@@ -47,7 +47,7 @@ impl LagMeter {
         let remainders = self.remainders(positions.iter().map(probe).collect()).await;
         let now = self.clock.wall_ms();
         let measured = positions.iter().map(|position| {
-            let remainder = remainders.get(&probe(position)).copied();
+            let remainder = remainders.get(&probe(position)).map(|(remainder, _)| *remainder);
             (
                 PartitionLag::of(position.committed, remainder, now),
                 remainder.map(|found| found.high_watermark),
@@ -56,15 +56,17 @@ impl LagMeter {
         measured.collect()
     }
 
-    /// The remainder behind each offset. Partitions whose leader does not respond are omitted.
+    /// The remainder behind each offset, with the log start offset if that has passed it. Partitions whose leader
+    /// does not respond are omitted.
     pub(super) async fn remainders(
         &self,
         offsets: BTreeSet<(TopicIdPartition, Offset)>,
-    ) -> BTreeMap<(TopicIdPartition, Offset), Remainder> {
+    ) -> BTreeMap<(TopicIdPartition, Offset), (Remainder, Option<Offset>)> {
         let found = self.probe(Vec::from_iter(offsets)).await;
-        let remainders = found.map(|(at, offset, Progress { high_watermark, time_ms, is_finished })| {
-            ((at, offset), Remainder { high_watermark, is_finished, time_ms })
-        });
+        let remainders =
+            found.map(|(at, offset, Progress { high_watermark, time_ms, is_finished, deleted_until })| {
+                ((at, offset), (Remainder { high_watermark, is_finished, time_ms }, deleted_until))
+            });
         remainders.collect()
     }
 
@@ -161,8 +163,12 @@ type RemoteUnread = (Arc<Partition>, RemoteRange);
 fn progress(replicas: &Replicas, probe: &Probe, remote: &mut Option<RemoteUnread>) -> Option<Progress> {
     let replica = replicas.topic_by_id(probe.topic_id)?.partition(probe.partition)?;
     let high_watermark = replica.lock_unless_hung()?.leader().ok()?.latest_offset().ok()?;
-    let mut progress =
-        Progress { high_watermark, time_ms: None, is_finished: probe.offset >= high_watermark };
+    let mut progress = Progress {
+        high_watermark,
+        time_ms: None,
+        is_finished: probe.offset >= high_watermark,
+        deleted_until: None,
+    };
     if progress.is_finished {
         return Some(progress);
     }
@@ -170,6 +176,8 @@ fn progress(replicas: &Replicas, probe: &Probe, remote: &mut Option<RemoteUnread
     for _ in 0..MAX_SEARCH_STEPS {
         let state = replica.lock_unless_hung()?;
         let mut log = state.log().ok()?;
+        let is_deleted = probe.offset != NO_OFFSET && probe.offset < log.log_start_offset();
+        progress.deleted_until = is_deleted.then(|| log.log_start_offset());
         if let Some(range) = state.remote_range(&log, offset) {
             *remote = Some((replica.clone(), range));
             break;
@@ -183,7 +191,7 @@ fn progress(replicas: &Replicas, probe: &Probe, remote: &mut Option<RemoteUnread
             }
             FirstUnread::Nothing => {
                 // Records that were deleted before the group got there remain lag.
-                progress.is_finished = probe.offset == NO_OFFSET || probe.offset >= log.log_start_offset();
+                progress.is_finished = !is_deleted;
                 break;
             }
         }

@@ -12,15 +12,19 @@ use arc_swap::ArcSwap;
 use ottla_core::diagnostics::TotalLag;
 use ottla_core::group::Counters;
 use ottla_core::group::coordinator::GroupType;
+use ottla_core::memory::{Charge, Use};
 use ottla_protocol::cluster_admin::{BrokerReport, GroupReport};
 use std::collections::BTreeMap;
 use std::sync::Arc;
+use std::sync::atomic::Ordering::Relaxed;
 use std::time::Duration;
 use tokio::sync::Mutex;
 use tokio::time::Instant;
 
 /// A snapshot is reused for this long, so that several scrapers cost no more than one.
 const MAX_AGE: Duration = Duration::from_secs(1);
+/// The partitions of one group whose missed offsets a health report names.
+const MISSED_RANGES_LISTED: usize = 3;
 
 type CounterRow = (&'static str, &'static str, fn(&Counters) -> u64);
 
@@ -72,6 +76,7 @@ pub struct GroupMetrics {
     /// Locked during a refresh, so that concurrent scrapes share it.
     taken_at: Mutex<Option<Instant>>,
     last: ArcSwap<Snapshot>,
+    last_memory: parking_lot::Mutex<Charge>,
 }
 
 impl GroupMetrics {
@@ -83,6 +88,7 @@ impl GroupMetrics {
         lag: LagMeter,
     ) -> Arc<Self> {
         Arc::new(Self {
+            last_memory: config.memory.ledger.charge(Use::Reports, 0).into(),
             config,
             metadata,
             groups,
@@ -111,11 +117,16 @@ impl GroupMetrics {
         report.groups_left_out = snapshot.omitted;
         for (id, group) in &snapshot.groups {
             let TotalLag { records, age_ms, unknown_partitions } = group.lag();
+            let missed_ranges = group.missed().take(MISSED_RANGES_LISTED).map(|(position, offsets)| {
+                (position.topic.to_string(), position.at.partition, offsets.start, offsets.end - 1)
+            });
             report.groups.push(GroupReport {
                 group: id.to_string(),
                 members: group.members,
                 lag: records,
                 lag_ms: age_ms,
+                missed_records: group.missed_records(),
+                missed_ranges: missed_ranges.collect(),
             });
             if unknown_partitions > 0 && group.group_type != GroupType::Share {
                 report.groups_with_unknown_lag.push(id.to_string());
@@ -132,6 +143,7 @@ impl GroupMetrics {
         let mut snapshot = Snapshot::collect(&self.groups, &self.metadata.image(), &self.config).await;
         let elapsed_ms = taken_at.map_or(0, |taken_at| taken_at.elapsed().as_millis() as i64);
         snapshot.measure(&self.lag, &self.last.load_full(), elapsed_ms).await;
+        snapshot.remove_stale_copies(self.groups.settings.load().broker.offsets_retention_ms);
         for (id, lag) in self.queues.group_lags() {
             if let Some(group) =
                 snapshot.groups.get_mut(&id).filter(|group| group.group_type == GroupType::Share)
@@ -139,6 +151,7 @@ impl GroupMetrics {
                 group.queue_lag = Some(lag);
             }
         }
+        self.last_memory.lock().set(snapshot.memory_bytes());
         self.last.store(Arc::new(snapshot));
         *taken_at = Some(Instant::now());
     }
@@ -146,6 +159,9 @@ impl GroupMetrics {
     fn expose(&self, out: &mut Exposition) {
         let snapshot = self.last.load();
         write_totals(&snapshot, out);
+        let name = "ottla_group_evictions_total";
+        out.family(name, "counter", "Abandoned groups that were deleted because memory was short.");
+        out.sample(name, &[], self.groups.evictions.load(Relaxed));
         write_groups(&snapshot, out);
         write_lags(&snapshot, out);
         if self.config.partition_metrics {
@@ -170,6 +186,11 @@ fn write_totals(snapshot: &Snapshot, out: &mut Exposition) {
             "ottla_groups_left_out",
             "Groups whose series are omitted because of the metrics limits.",
             snapshot.omitted,
+        ),
+        (
+            "ottla_groups_abandoned",
+            "Groups that have been unused for offsets.retention.minutes.",
+            snapshot.abandoned,
         ),
     ];
     for (name, help, value) in gauges {
@@ -202,6 +223,11 @@ fn write_groups(snapshot: &Snapshot, out: &mut Exposition) {
     let of_logs = snapshot.groups.iter().filter(|(_, group)| group.group_type != GroupType::Share);
     for (id, group) in of_logs.filter(|(_, group)| group.partitions.is_some()) {
         out.sample(name, &[("group", id)], group.lag().unknown_partitions);
+    }
+    let name = "ottla_group_missed_records";
+    out.family(name, "gauge", "Records that were deleted before the group had read them; absent if none.");
+    for (id, group) in snapshot.groups.iter().filter(|(_, group)| group.missed_records() > 0) {
+        out.sample(name, &[("group", id)], group.missed_records());
     }
 }
 

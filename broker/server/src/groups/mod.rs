@@ -4,6 +4,7 @@
 //! it appends records, holds replies until the high watermark has passed them, fires timers, and loads and
 //! unloads shards as leaderships move.
 
+mod abandoned;
 mod batch;
 pub mod lag;
 mod metrics;
@@ -36,6 +37,7 @@ use parking_lot::Mutex;
 use shard::ShardContext;
 use std::collections::BTreeMap;
 use std::sync::Arc;
+use std::sync::atomic::AtomicU64;
 use std::time::Duration;
 use tokio::sync::Notify;
 
@@ -52,6 +54,8 @@ pub struct GroupCoordinator {
     shards: Shards<Shard>,
     /// The counters of unloaded shards, kept so that the metrics never decrease.
     retired: Mutex<Counters>,
+    /// The number of abandoned groups that have given way.
+    evictions: AtomicU64,
 }
 
 impl GroupCoordinator {
@@ -70,11 +74,18 @@ impl GroupCoordinator {
             .any(|protocol| protocol == "consumer");
         let (events, timer_moved) = (Mutex::default(), Notify::new());
         Arc::new(Self {
-            shards: Shards::new(StateTopic::GROUPS, registration.lease.clone(), replicas),
+            shards: Shards::new(
+                StateTopic::GROUPS,
+                registration.lease.clone(),
+                replicas,
+                config.memory.clone(),
+                &Use::GROUPS,
+            ),
             context: Arc::new(ShardContext { config, clock, metadata, registration, events, timer_moved }),
             settings,
             serves_consumer,
             retired: Mutex::default(),
+            evictions: AtomicU64::default(),
         })
     }
 
@@ -182,7 +193,7 @@ impl GroupCoordinator {
     fn load_shards(&self, image: &Image) {
         let ledger = &self.context.config.memory.ledger;
         let percent = StateTopic::GROUPS.takeover_percent(self.context.config.node_id, image);
-        for of in [Use::Members, Use::Offsets] {
+        for of in Use::GROUPS {
             ledger.set_takeover_percent(of, percent);
         }
         let create = |replica, epoch| {

@@ -1,6 +1,6 @@
 //! Resolves the broker's group settings and the per-group overrides.
 
-use crate::config::BrokerConfig;
+use crate::config::{BrokerConfig, Origin};
 use crate::replicas::topic_settings::is_cleanup_paused;
 use ottla_core::group::settings::ShareSettings;
 use ottla_core::group::{AssignorName, CoordinatorConfig, GroupSettings, MigrationPolicy, Overrides};
@@ -65,6 +65,7 @@ pub fn coordinator_config(config: &BrokerConfig, image: &Image) -> CoordinatorCo
         offset_metadata_max_bytes: usize::try_from(metadata_max_bytes)
             .unwrap_or(default.offset_metadata_max_bytes),
         offsets_retention_ms: retention_minutes.saturating_mul(MINUTE_MS),
+        expires_stale_offsets: *settings.origin("offsets.retention.minutes") != Origin::Default,
         offsets_retention_check_interval_ms: settings.get(broker_key!("offsets.retention.check.interval.ms")),
         is_cleanup_paused: is_cleanup_paused(image, config),
         group_share_max_size: settings.get(broker_key!("group.share.max.size")),

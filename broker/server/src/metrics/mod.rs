@@ -5,7 +5,7 @@
 //! through [`Exposition`]; all other metrics belong in the [`Registry`].
 //!
 //! Cardinality is bounded: topics beyond [`MetricsOptions::topics_max`] are aggregated under
-//! [`OTHER_TOPICS`], and per-partition series can be disabled.
+//! [`OTHER_TOPICS`], and per-partition series can be disabled. The size of a scrape is bounded by the memory limit.
 
 mod cluster;
 mod connections;
@@ -28,6 +28,7 @@ use std::fmt;
 use std::sync::Arc;
 
 use arc_swap::ArcSwapOption;
+use ottla_core::memory::{Charge, Ledger, Use};
 use ottla_observability::ProcessCollector;
 use ottla_types::ErrorCode;
 use parking_lot::Mutex;
@@ -37,6 +38,11 @@ use crate::network::{BoxFuture, CloseReason, Observer, RequestDone};
 use connections::ConnectionMetrics;
 use requests::RequestMetrics;
 use topics::TopicMetricsMap;
+
+/// A scrape takes at most this fraction of the memory limit,
+const SCRAPE_DIVISOR: usize = 16;
+/// and the series of the replicas in it this one.
+const PARTITIONS_DIVISOR: usize = 32;
 
 /// Limits on the number of series.
 #[derive(Debug, Clone, Copy)]
@@ -59,6 +65,7 @@ type PreScrapeHook = Arc<dyn Fn() -> BoxFuture<()> + Send + Sync>;
 /// All metrics of this process.
 pub struct Metrics {
     options: MetricsOptions,
+    ledger: Arc<Ledger>,
     registry: Registry,
     requests: RequestMetrics,
     topics: TopicMetricsMap,
@@ -81,6 +88,7 @@ impl Metrics {
         let connections = ConnectionMetrics::register(&registry).expect("the metric names are unique");
         Self {
             options,
+            ledger: Arc::default(),
             registry,
             requests: RequestMetrics::default(),
             topics: TopicMetricsMap::new(options.topics_max),
@@ -89,6 +97,17 @@ impl Metrics {
             sources: Mutex::default(),
             pre_scrape_hook: ArcSwapOption::empty(),
         }
+    }
+
+    /// Bounds and counts the scrapes by the memory of a broker.
+    #[must_use]
+    pub fn with_memory(self, ledger: Arc<Ledger>) -> Self {
+        Self { ledger, ..self }
+    }
+
+    /// Counts the memory of a scrape for as long as the result is held.
+    pub fn charge(&self, bytes: usize) -> Charge {
+        self.ledger.charge(Use::Reports, bytes)
     }
 
     /// The registry for low-cardinality metrics outside the request path.
@@ -162,16 +181,28 @@ impl Metrics {
 
     /// Renders all metrics in the Prometheus text format.
     pub fn render(&self) -> String {
-        let mut out = Exposition::default();
+        let limit_bytes = self.ledger.limit_bytes();
+        let mut out = Exposition::within(limit_bytes / SCRAPE_DIVISOR);
         build_info(&mut out);
         self.requests.write(&mut out);
         self.topics.write(&mut out);
         if let Some(source) = &*self.partitions.load() {
-            partitions::write(&***source, self.options.partitions, &mut out);
+            partitions::write(
+                &***source,
+                self.options.partitions.then_some(limit_bytes / PARTITIONS_DIVISOR),
+                &mut out,
+            );
         }
         for source in &*self.sources.lock() {
             source(&mut out);
         }
+        let (name, left_out) = ("ottla_series_left_out", out.left_out);
+        out.family(
+            name,
+            "gauge",
+            "Series of partitions, groups and topics for which this scrape has no memory.",
+        );
+        out.sample(name, &[], left_out);
         let mut text = out.into_text();
         if let Err(error) = TextEncoder::new().encode_utf8(&self.registry.gather(), &mut text) {
             tracing::error!("failed to encode metrics: {error}");

@@ -7,6 +7,8 @@ use ottla_types::TopicPartition;
 
 /// The number of late transactions that a scrape names. All of them are counted.
 const LATE_TRANSACTIONS_LISTED: usize = 100;
+/// The usual length of a line about a partition, without the topic's name.
+const LINE_BYTES: usize = 72;
 
 /// One replica on this broker.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -22,6 +24,18 @@ pub struct PartitionSample<'a> {
     pub segments: u64,
     /// Set if this broker leads the partition.
     pub leader: Option<LeaderSample>,
+}
+
+impl PartitionSample<'_> {
+    fn series(&self) -> usize {
+        ROWS.len() + self.leader.map_or(0, |_| LEADER_ROWS.len())
+    }
+
+    /// True if an alert may name the partition.
+    fn is_in_trouble(&self) -> bool {
+        self.last_stable_offset < self.high_watermark
+            || self.leader.is_some_and(|leader| leader.health != PartitionHealth::InSync)
+    }
 }
 
 /// The state of a partition that this broker leads.
@@ -150,8 +164,10 @@ impl Totals {
     }
 }
 
-/// Writes the broker's totals and, optionally, the series of each partition.
-pub(super) fn write(source: &dyn PartitionSource, per_partition: bool, out: &mut Exposition) {
+/// Writes the broker's totals and, with `max_bytes`, the series of as many partitions as fit into that size. The last
+/// quarter of it is kept for partitions in trouble.
+pub(super) fn write(source: &dyn PartitionSource, max_bytes: Option<usize>, out: &mut Exposition) {
+    let mut used_bytes = 0;
     let mut totals = Totals::default();
     let mut topics: Vec<String> = Vec::new();
     let mut samples = Vec::new();
@@ -163,9 +179,12 @@ pub(super) fn write(source: &dyn PartitionSource, per_partition: bool, out: &mut
         {
             late.push((TopicPartition::new(sample.topic, sample.partition), transaction));
         }
-        if !per_partition {
+        let Some(max_bytes) = max_bytes else { return };
+        if used_bytes >= if sample.is_in_trouble() { max_bytes } else { max_bytes / 4 * 3 } {
+            out.left_out += sample.series();
             return;
         }
+        used_bytes += sample.series() * (LINE_BYTES + sample.topic.len());
         if topics.last().is_none_or(|topic| topic != sample.topic) {
             topics.push(sample.topic.to_owned());
         }
@@ -183,7 +202,7 @@ pub(super) fn write(source: &dyn PartitionSource, per_partition: bool, out: &mut
     });
     totals.write(source.knows_isrs(), out);
     write_late_transactions(&late, out);
-    if per_partition {
+    if max_bytes.is_some() {
         write_per_partition(&topics, &samples, out);
     }
 }

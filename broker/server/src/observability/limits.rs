@@ -19,7 +19,8 @@ const NEAR_PERCENT: usize = 80;
 const REACHED_PERCENT: usize = 99;
 const RECENT: Duration = Duration::from_secs(60);
 /// These uses adapt to any limit, and refuse nothing.
-const UNWATCHED: [Use; 4] = [Use::Segments, Use::Replication, Use::Cleaner, Use::Balancer];
+const UNWATCHED: [Use; 6] =
+    [Use::Segments, Use::AbandonedGroups, Use::Replication, Use::Cleaner, Use::Reports, Use::Balancer];
 /// The uses that count their refusals. The others show them only in their level.
 const WITH_REFUSALS: [Use; 8] = [
     Use::Members,

@@ -117,6 +117,8 @@ impl Queues {
                 StateTopic::SHARES,
                 broker.registration.lease.clone(),
                 broker.replicas.clone(),
+                broker.config.memory.clone(),
+                &[ottla_core::memory::Use::Queues],
             ),
             to_coordinators: Batcher::new(Remote::new(&broker, Lane::ShareState, write_timeout)),
             to_leaders: Batcher::new(Remote::new(&broker, Lane::ShareProgress, write_timeout)),

@@ -29,6 +29,9 @@ pub struct Progress {
     /// Only markers and aborted records follow the probe's offset. Older versions never say so.
     #[serde(default)]
     pub is_finished: bool,
+    /// The log start offset, if it has passed the probe's offset. Older versions never say so.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub deleted_until: Option<Offset>,
 }
 
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]

@@ -74,11 +74,12 @@ impl TransactionCoordinator {
             markers: MarkerSender::new(client.clone(), markers),
             metrics: TransactionMetrics::default(),
         };
+        let (lease, memory) = (registration.lease.clone(), config.memory.clone());
         Arc::new(Self {
             config,
             metadata,
             context: Arc::new(context),
-            shards: Shards::new(StateTopic::TRANSACTIONS, registration.lease.clone(), replicas),
+            shards: Shards::new(StateTopic::TRANSACTIONS, lease, replicas, memory, &[Use::Transactions]),
             remote: Batcher::new(RemoteCoordinator(client)),
         })
     }

@@ -2,6 +2,7 @@
 
 use super::user_of;
 use crate::error::{Error, Result, only};
+use crate::pages::size;
 use crate::params::{Params, url};
 use crate::view::layout::Page;
 use crate::view::list::{Column, List};
@@ -10,6 +11,7 @@ use crate::visit::{Done, Visit};
 use maud::{Markup, html};
 use ottla_admin::access::Policy;
 use ottla_client::activity::ManagedKind;
+use ottla_server::console::Listing;
 use ottla_types::ErrorCode;
 use ottla_types::acl::{
     Acl, AclFilter, CLUSTER_NAME, Operation, PatternType, Permission, Resource, ResourceType, WILDCARD,
@@ -31,6 +33,7 @@ const COLUMNS: [Column<Acl>; 7] = [
 
 /// Returns `None` if the cluster has no authorizer.
 pub async fn all(visit: &Visit) -> Result<Option<Vec<Acl>>> {
+    size::require(visit, Listing::Acls)?;
     match visit.admin().describe_acls(&AclFilter::default()).await {
         Err(error) if error.code() == Some(ErrorCode::SecurityDisabled) => Ok(None),
         acls => Ok(Some(acls?)),

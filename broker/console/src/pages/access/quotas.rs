@@ -1,6 +1,7 @@
 //! Lists and sets the quotas of users, client ids and addresses.
 
 use crate::error::{Error, Result, only};
+use crate::pages::size;
 use crate::params::{Params, url};
 use crate::view::format::number;
 use crate::view::layout::Page;
@@ -10,6 +11,7 @@ use crate::visit::{Done, Visit};
 use maud::html;
 use ottla_client::QuotaChange;
 use ottla_client::activity::ManagedKind;
+use ottla_server::console::Listing;
 use ottla_types::quota::{EntityName, QuotaEntity, QuotaKey};
 use std::collections::BTreeMap;
 
@@ -42,6 +44,7 @@ fn sole_user(entity: &QuotaEntity) -> &str {
 }
 
 pub async fn list(visit: &Visit) -> Result<Page> {
+    size::require(visit, Listing::Users)?;
     let rows = visit
         .admin()
         .describe_client_quotas()
@@ -93,6 +96,7 @@ fn selected(params: &Params) -> Result<Option<QuotaEntity>> {
 }
 
 pub async fn set_form(visit: &Visit) -> Result<Page> {
+    size::require(visit, Listing::Users)?;
     let (entity, all) = (selected(&visit.params)?, visit.admin().describe_client_quotas().await?);
     let limit = |key| {
         entity.as_ref().and_then(|it| all.get(it)?.get(key)).map(ToString::to_string).unwrap_or_default()

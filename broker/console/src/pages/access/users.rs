@@ -2,6 +2,7 @@
 
 use super::{acls, user_of};
 use crate::error::{Error, Result};
+use crate::pages::size;
 use crate::params::url;
 use crate::view::format::count;
 use crate::view::layout::Page;
@@ -12,6 +13,7 @@ use maud::html;
 use ottla_admin::users::{self, mechanisms_of};
 use ottla_client::activity::ManagedKind;
 use ottla_client::{Password, ScramChange};
+use ottla_server::console::Listing;
 use ottla_types::scram::ScramMechanism;
 use std::collections::BTreeMap;
 
@@ -28,6 +30,7 @@ const COLUMNS: [Column<Row>; 4] = [
 ];
 
 pub async fn list(visit: &Visit) -> Result<Page> {
+    size::require(visit, Listing::Users)?;
     let stored = visit.admin().describe_scram_users(&[]).await?.into_iter();
     let mut rows: BTreeMap<_, _> = stored
         .map(|(user, all)| (user, (Vec::from_iter(all.iter().map(|it| it.mechanism.name())), 0)))

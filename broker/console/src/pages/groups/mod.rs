@@ -8,7 +8,7 @@ pub mod reset;
 
 use crate::error::Result;
 use crate::params::url;
-use crate::view::format::count;
+use crate::view::format::{count, number};
 use crate::view::layout::Page;
 use crate::view::list::{Column, List};
 use crate::view::{Tone, badge, empty, form, group_link, name, notice, number_cell, table, tabs, topic_link};
@@ -17,6 +17,7 @@ use maud::{Markup, html};
 use ottla_admin::text;
 use ottla_client::activity::{GroupActivity, Query};
 use ottla_client::{GroupDescription, GroupMember};
+use ottla_types::ErrorCode;
 use ottla_types::share::TOPICS;
 use std::collections::BTreeSet;
 
@@ -31,25 +32,56 @@ pub const COLUMNS: [Column<GroupActivity>; 6] = [
     Column::Number("Lag", total_lag),
 ];
 
-/// The groups that the user may describe, by id.
-pub async fn all(visit: &Visit) -> Result<Vec<GroupActivity>> {
-    let mut groups: Vec<_> =
-        visit.activity(Query::Groups {}).await?.into_iter().flat_map(|it| it.groups).collect();
+/// Some groups that the user may describe.
+pub struct Listed {
+    /// By id.
+    pub groups: Vec<GroupActivity>,
+    /// Includes those that the brokers have left out.
+    pub total: usize,
+}
+
+/// The groups whose id, type or state contains `text`. With a `topic`, those that read it, each with only its lag
+/// there. The page warns if the brokers leave something out.
+pub async fn find(visit: &Visit, topic: Option<&str>, text: &str) -> Result<Listed> {
+    let query = Query::MatchingGroups { topic: topic.map(str::to_owned), text: text.to_owned() };
+    let ask = async |id| match visit.admin().activity(id, query.clone()).await {
+        // An older broker reports all its groups.
+        Err(error) if error.code() == Some(ErrorCode::InvalidRequest) => {
+            visit.admin().activity(id, Query::Groups {}).await
+        }
+        answer => answer,
+    };
+    let (mut groups, mut left_out, mut unmeasured) = (Vec::new(), 0, 0);
+    for answer in visit.ask_brokers(ask).await?.into_values() {
+        groups.extend(answer.groups);
+        left_out += answer.groups_left_out;
+        unmeasured += answer.groups_unmeasured;
+    }
     groups.sort_by(|a, b| a.id.cmp(&b.id));
     // Two brokers may list a group while its coordinator moves.
     groups.dedup_by(|a, b| a.id == b.id);
-    Ok(groups)
+    if let Some(topic) = topic {
+        groups.retain_mut(|group| {
+            group.lags.retain(|(name, _)| name == topic);
+            group.has_hidden_topics = false;
+            !group.lags.is_empty()
+        });
+    }
+    visit.omissions.borrow_mut().extend(omission(left_out, unmeasured));
+    Ok(Listed { total: groups.len() + left_out, groups })
 }
 
-/// The groups with offsets in `topic`, each with only its lag there.
-pub async fn reading(visit: &Visit, topic: &str) -> Result<Vec<GroupActivity>> {
-    let mut groups = all(visit).await?;
-    for group in &mut groups {
-        group.lags.retain(|(name, _)| name == topic);
-        group.has_hidden_topics = false;
-    }
-    groups.retain(|group| !group.lags.is_empty());
-    Ok(groups)
+fn omission(left_out: usize, unmeasured: usize) -> Option<String> {
+    let lacking = match (left_out, unmeasured) {
+        (0, 0) => return None,
+        (_, 0) => count(left_out, "group"),
+        (0, _) => format!("the lag of {}", count(unmeasured, "group")),
+        _ => format!("{}, and the lag of {} more", count(left_out, "group"), number(unmeasured)),
+    };
+    Some(format!(
+        "This page is incomplete: to stay within the memory limit, it leaves out {lacking}. Filter the list of groups \
+         to find one, and open it to see its lag."
+    ))
 }
 
 /// `None` if any part is unknown, because a partial sum would look like progress.
@@ -114,7 +146,7 @@ pub fn short_table<'a>(groups: impl Iterator<Item = &'a GroupActivity>) -> Marku
 }
 
 pub async fn list(visit: &Visit) -> Result<Page> {
-    let list = List::new(visit, &COLUMNS, all(visit).await?);
+    let list = List::new(visit, &COLUMNS, find(visit, None, visit.params.text("q")).await?.groups);
     Ok(Page::new(
         "Groups and queues",
         html! { (list.filter("Filter groups", html! {})) (list.table(none(visit), cells)) },

@@ -138,15 +138,15 @@ pub async fn empty(visit: &Visit, name: &str) -> Result<Done> {
 pub async fn delete_form(visit: &Visit, name: &str) -> Result<Page> {
     let Topic { description, activity, tiers, .. } = &editable(visit, name).await?;
     let back = format!("/topics/{name}");
-    let readers = groups::reading(visit, name).await?;
+    let readers = groups::find(visit, Some(name), "").await?;
     let fields = html! {
         (loss(visit, description, activity, tiers.as_ref()))
         @if let Some([rate @ (1..), _]) = activity.traffic {
             p { "Producers are still writing " (format::rate(rate)) "." }
         }
-        @if !readers.is_empty() {
-            p { "It also deletes the offsets of " (count(readers.len(), "group")) "." }
-            (groups::short_table(readers.iter().take(10)))
+        @if readers.total > 0 {
+            p { "It also deletes the offsets of " (count(readers.total, "group")) "." }
+            (groups::short_table(readers.groups.iter().take(10)))
         }
         (form::input("Type the topic's name to confirm", "confirmation", "", ""))
     };

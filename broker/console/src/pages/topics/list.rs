@@ -1,7 +1,7 @@
 //! The list of topics, with their size, traffic and lag.
 
 use crate::error::Result;
-use crate::pages::groups;
+use crate::pages::{groups, size};
 use crate::view::format::or_dash;
 use crate::view::layout::Page;
 use crate::view::list::{Column, List};
@@ -12,6 +12,7 @@ use ottla_admin::replication::AddingReplicas;
 use ottla_admin::text;
 use ottla_client::TopicDescription;
 use ottla_client::activity::{ManagedKind, TopicActivity};
+use ottla_server::console::Listing;
 use std::collections::BTreeSet;
 
 pub struct Row {
@@ -44,6 +45,7 @@ impl Row {
 
 /// All topics that the user may describe, by name and without their lag.
 pub async fn rows(visit: &Visit) -> Result<Vec<Row>> {
+    size::require(visit, Listing::Topics)?;
     let (topics, mut activity) =
         tokio::try_join!(async { Ok(visit.admin().list_topics().await?) }, super::activity(visit, None),)?;
     Ok(topics
@@ -63,7 +65,8 @@ pub fn none(visit: &Visit) -> Markup {
 }
 
 pub async fn page(visit: &Visit) -> Result<Page> {
-    let (groups, mut rows) = tokio::try_join!(groups::all(visit), rows(visit))?;
+    let (groups::Listed { groups, .. }, mut rows) =
+        tokio::try_join!(groups::find(visit, None, ""), rows(visit))?;
     let shows_internal = visit.params.is_on("internal");
     rows.retain(|row| shows_internal || !row.topic.is_internal);
     for (topic, lag) in groups.iter().flat_map(|group| &group.lags) {

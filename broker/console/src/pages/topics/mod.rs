@@ -172,7 +172,11 @@ pub async fn records(visit: &Visit, name: &str) -> Result<Page> {
 pub async fn traffic(visit: &Visit, name: &str) -> Result<Page> {
     let (topic, period) = (Topic::read(visit, name).await?, graph::period(visit));
     let history = visit.activity(Query::Traffic { topic: Some(name.to_owned()), period }).await?;
-    let readers = List::new(visit, &groups::COLUMNS, groups::reading(visit, name).await?);
+    let readers = List::new(
+        visit,
+        &groups::COLUMNS,
+        groups::find(visit, Some(name), visit.params.text("q")).await?.groups,
+    );
     let none = visit
         .none_anywhere("No group reads this topic", "A group appears here when it has committed an offset.");
     let body = html! {

@@ -5,9 +5,9 @@ use super::{GroupListing, GroupType};
 use crate::diagnostics::MemberName;
 use crate::group::consumer_protocol::PROTOCOL_TYPE;
 use crate::group::context::HandlerContext;
-use crate::group::offsets::{ExpiryBase, FetchGroup};
+use crate::group::offsets::{FetchGroup, Retention};
 use crate::group::records::Record;
-use crate::group::{classic, consumer, share};
+use crate::group::{CoordinatorConfig, classic, consumer, share};
 use ottla_types::ErrorCode;
 use std::sync::Arc;
 
@@ -94,12 +94,14 @@ impl Group {
         }
     }
 
-    pub(super) fn expiry_base(&self) -> Option<ExpiryBase> {
-        match self {
+    /// `None` while no offset of the group ages. The progress of a share group never does.
+    pub(super) fn retention(&self, config: &CoordinatorConfig) -> Option<Retention> {
+        let base = match self {
             Self::Classic(group) => group.expiry_base(),
             Self::Consumer(group) => group.expiry_base(),
             Self::Share(_) => None,
-        }
+        };
+        base.map(|base| Retention { retention_ms: config.offsets_retention_ms, base })
     }
 
     /// True if the group can be deleted once its last offset has expired.

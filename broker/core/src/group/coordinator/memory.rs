@@ -5,7 +5,8 @@
 //! refused, and neither is a load, so that working groups keep working.
 //!
 //! Members, committed offsets and pending offsets are separate uses, so that offsets, which are retained for days,
-//! cannot take the minimum of the other two. The size of the pending offsets is always exact.
+//! cannot take the minimum of the other two. The size of the pending offsets is always exact. Groups that may give
+//! way are a fourth use.
 
 use super::{Group, Shard};
 use crate::group::classic::{JoinRequest, SyncRequest};
@@ -15,9 +16,9 @@ use crate::group::footprint::{
     TRANSACTION_BYTES, protocol_bytes,
 };
 use crate::group::offsets::{CommitRequest, CommitTopic};
-use crate::group::records::Record;
+use crate::group::records::{OffsetValue, Record};
 use crate::memory::{Charge, Claimant, Ledger, Use, text_bytes};
-use ottla_types::ErrorCode;
+use ottla_types::{ErrorCode, TimestampMs};
 use std::sync::Arc;
 
 /// One shard's part of the broker's memory, which is returned when the shard is dropped.
@@ -27,6 +28,11 @@ pub(super) struct Account {
     members: Charge,
     offsets: Charge,
     pending_offsets: Charge,
+    abandoned_groups: Charge,
+    /// The wall-clock time at which the next group may give way, as of the last measurement.
+    pub(super) next_abandoned_ms: TimestampMs,
+    /// An estimate of what a load has added since the last measurement.
+    unmeasured_bytes: usize,
     /// The shard has changed since it was last measured.
     pub(super) is_estimate: bool,
 }
@@ -43,6 +49,9 @@ impl Account {
             members: ledger.charge(Use::Members, 0),
             offsets: ledger.charge(Use::Offsets, 0),
             pending_offsets: ledger.charge(Use::PendingOffsets, 0),
+            abandoned_groups: ledger.charge(Use::AbandonedGroups, 0),
+            next_abandoned_ms: TimestampMs::MAX,
+            unmeasured_bytes: 0,
             ledger,
             is_estimate: true,
         }
@@ -89,21 +98,50 @@ impl Shard {
         self
     }
 
+    /// The memory of a group with its offsets; 0 if it has none.
+    pub(super) fn stored_group_bytes(&self, id: &str) -> usize {
+        match self.offsets.memory_bytes(id) {
+            0 => 0,
+            bytes => GROUP_BYTES + text_bytes(id) + bytes,
+        }
+    }
+
     /// Replaces the reservations with the size of the state.
-    pub(super) fn measure_memory(&mut self) {
+    pub fn measure_memory(&mut self) {
         if !std::mem::take(&mut self.memory.is_estimate) {
             return;
         }
-        let (mut members, mut offsets) = (0, 0);
+        let (mut members, mut offsets, mut abandoned) = (0, 0, 0);
+        let mut next_abandoned_ms = TimestampMs::MAX;
         for (id, group) in &self.groups {
-            match self.offsets.memory_bytes(id) {
-                0 => members += GROUP_BYTES + text_bytes(id),
-                bytes => offsets += GROUP_BYTES + text_bytes(id) + bytes,
+            let bytes = self.stored_group_bytes(id);
+            let gives_way_from_ms = self.gives_way_from_ms(id, group).unwrap_or(TimestampMs::MAX);
+            if gives_way_from_ms <= self.wall_ms {
+                abandoned += bytes + group.memory_bytes();
+                continue;
             }
-            members += group.memory_bytes();
+            next_abandoned_ms = next_abandoned_ms.min(gives_way_from_ms);
+            offsets += bytes;
+            members += group.memory_bytes() + if bytes == 0 { GROUP_BYTES + text_bytes(id) } else { 0 };
         }
+        // Other threads must never see a group in two uses, or more would give way than necessary.
+        self.memory.abandoned_groups.set(abandoned.min(self.memory.abandoned_groups.bytes()));
         self.memory.members.set(members);
         self.memory.offsets.set(offsets);
+        self.memory.abandoned_groups.set(abandoned);
+        self.memory.next_abandoned_ms = next_abandoned_ms;
+    }
+
+    /// Measures a loading shard now and then, so that a broker notices in time that its state does not fit.
+    pub(super) fn count_loaded_offset(&mut self, group_id: &str, value: &OffsetValue, is_new_group: bool) {
+        const MEASUREMENTS_PER_LIMIT: usize = 64;
+        let group_bytes = if is_new_group { GROUP_BYTES + text_bytes(group_id) } else { 0 };
+        self.memory.unmeasured_bytes += group_bytes + OFFSET_BYTES + text_bytes(value.metadata());
+        if self.memory.unmeasured_bytes > self.memory.ledger.limit_bytes() / MEASUREMENTS_PER_LIMIT {
+            self.memory.unmeasured_bytes = 0;
+            self.memory.is_estimate = true;
+            self.measure_memory();
+        }
     }
 
     /// Measures the shard before it denies the room, because reservations can exceed the real size.

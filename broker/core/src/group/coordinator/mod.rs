@@ -18,8 +18,10 @@
 //!    Respond with [`append_error`], unless the reply is deferred and therefore delivered as an effect.
 //!    Durable state is unaffected, because only `replay` changes it. If leadership or committed records are
 //!    lost, call [`Shard::unloaded`] and send its effects. The next leader reloads the shard from the log.
-//! 5. **Expire timers.** Call [`Shard::observe_progress`], then [`Shard::handle_timeout`] for as long as
-//!    [`Shard::poll_timeout`] is due, and process each result as above.
+//! 5. **Expire timers.** Call [`Shard::observe_wall_clock`] and [`Shard::observe_progress`], then
+//!    [`Shard::handle_timeout`] for as long as [`Shard::poll_timeout`] is due, and process each result as above.
+//! 6. **Make room.** While the ledger has an excess of abandoned groups, pass the [`oldest_groups`] of all
+//!    shards to [`Shard::give_way`].
 //!
 //! # Invariants
 //!
@@ -27,6 +29,7 @@
 //! - Replaying the log restores all durable state, regardless of what existed only in memory.
 //! - A deferred request is answered exactly once, and a timer bounds its wait.
 
+mod abandoned;
 mod admin;
 mod classic;
 mod consumer;
@@ -43,6 +46,7 @@ mod stall;
 pub(in crate::group) mod tests;
 mod timeouts;
 
+pub use abandoned::{AbandonedGroup, oldest_groups};
 pub use admin::{DescribeError, GroupListing, GroupType, ListFilter};
 pub(in crate::group) use group::Group;
 pub use mirror::{CopiedOffsets, MirroredGroup};
@@ -59,7 +63,7 @@ use super::{classic as classic_group, offsets as offset_store};
 use crate::coordinator::UnknownPartitions;
 use crate::diagnostics::GroupEvent;
 use crate::memory::Use;
-use ottla_types::ErrorCode;
+use ottla_types::{ErrorCode, TimestampMs};
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
@@ -87,6 +91,8 @@ pub struct Shard {
     active: bool,
     memory: memory::Account,
     progress: Option<Progress>,
+    /// The wall-clock time by which groups count as abandoned.
+    wall_ms: TimestampMs,
     /// The group at which the scan for expired offsets resumes; `None` between scans.
     expiry_cursor: Option<Arc<str>>,
     /// The unknown partitions that have offsets or share state here.
@@ -131,6 +137,7 @@ impl Shard {
             // The pause may end before the next scan.
             self.unknown = UnknownPartitions::default();
         }
+        self.memory.is_estimate |= settings.broker != self.settings.broker;
         self.settings = settings;
     }
 
@@ -162,6 +169,7 @@ impl Shard {
     /// Finishes loading: starts the timers and begins to accept requests.
     pub fn loaded(&mut self, request_ctx: RequestContext<'_>) -> CoordinatorResult<()> {
         self.active = true;
+        self.wall_ms = request_ctx.at.wall_ms;
         self.memory.is_estimate = true;
         self.measure_memory();
         for of in [Use::Members, Use::Offsets, Use::PendingOffsets] {

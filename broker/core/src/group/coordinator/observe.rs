@@ -3,8 +3,9 @@
 use super::{Group, GroupType, Shard};
 use crate::diagnostics::MemberName;
 use crate::group::context::Counters;
-use crate::group::offsets::Topics;
+use crate::group::offsets::{Committed, Topics};
 use std::collections::{BTreeMap, BTreeSet};
+use std::ops::Bound;
 use std::sync::Arc;
 
 /// Counts over all groups of a shard.
@@ -39,9 +40,25 @@ pub struct GroupSummary<'a> {
     pub members: usize,
     pub offsets: Option<&'a Topics>,
     group: &'a Group,
+    shard: &'a Shard,
 }
 
 impl<'a> GroupSummary<'a> {
+    /// True if the group has no members, and has used none of its offsets for the retention time.
+    #[must_use]
+    pub fn is_abandoned(&self) -> bool {
+        let from_ms = self.shard.abandoned_from_ms(self.group_id, self.group);
+        from_ms.is_some_and(|from_ms| from_ms <= self.shard.wall_ms)
+    }
+
+    /// True if the group has not used one of its offsets for the retention time.
+    #[must_use]
+    pub fn is_stale(&self, topic: &str, committed: &Committed) -> bool {
+        let retention = self.group.retention(&self.shard.settings.broker);
+        retention.is_some_and(|retention| retention.end_ms(committed) <= self.shard.wall_ms)
+            && !self.group.is_subscribed_to(topic)
+    }
+
     /// The topics that a running consumer group reads; `None` without members, or while they are unknown.
     #[must_use]
     pub fn subscription(&self) -> Option<BTreeSet<&'a Arc<str>>> {
@@ -81,13 +98,20 @@ impl Shard {
 
     /// Iterates over the groups in id order. Yields nothing while the shard is loading.
     pub fn observe(&self) -> impl Iterator<Item = GroupSummary<'_>> {
-        self.groups.iter().filter(|_| self.active).map(|(group_id, group)| GroupSummary {
+        self.observe_from("")
+    }
+
+    /// Like [`Self::observe`], from the group `first_id` on.
+    pub fn observe_from<'a>(&'a self, first_id: &str) -> impl Iterator<Item = GroupSummary<'a>> + use<'a> {
+        let groups = self.groups.range::<str, _>((Bound::Included(first_id), Bound::Unbounded));
+        groups.filter(|_| self.active).map(|(group_id, group)| GroupSummary {
             group_id,
             group_type: group.group_type(),
             state: group.state_name(),
             members: group.member_count(),
             offsets: self.offsets.group(group_id),
             group,
+            shard: self,
         })
     }
 }

@@ -49,12 +49,17 @@ impl Shard {
         record_offset: Offset,
         producer: ProducerId,
     ) {
-        if value.is_some() && !self.groups.contains_key(&key.group) {
+        let is_new_group = value.is_some() && !self.groups.contains_key(&key.group);
+        if is_new_group {
             let commit_timestamp_ms = value.map_or(-1, |value| value.commit_timestamp_ms);
             let group = classic::Group::new(Arc::clone(&key.group), commit_timestamp_ms);
             self.groups.insert(Arc::clone(&key.group), Group::Classic(Box::new(group)));
         }
+        let count_before = self.offsets.count();
         self.offsets.replay(key, value, record_offset, producer);
+        if let Some(value) = value.filter(|_| !self.active && self.offsets.count() > count_before) {
+            self.count_loaded_offset(&key.group, value, is_new_group);
+        }
         self.memory.set_pending(self.offsets.pending_memory_bytes());
     }
 

@@ -1,9 +1,10 @@
 //! Handles expired timers one at a time, because each may depend on the records of the previous one.
 
+use super::abandoned::is_removable;
 use super::{Group, RequestContext, Shard, share};
 use crate::diagnostics::GroupEventKind;
 use crate::group::context::{Completion, CoordinatorResult, HandlerContext};
-use crate::group::offsets::{GroupExpiry, Retention, expired};
+use crate::group::offsets::{GroupExpiry, expired};
 use crate::group::timers::{Key, Payload};
 use std::ops::Bound;
 use std::sync::Arc;
@@ -104,17 +105,14 @@ impl Shard {
                     unknown.is_obsolete(id, presence, retention_ms, now_ms)
                 });
             }
-            let retention = group.expiry_base().zip(retention_ms);
+            let config = &ctx.settings.broker;
             let expiry = GroupExpiry {
-                retention: retention.map(|(base, retention_ms)| Retention {
-                    wall_ms: ctx.at.wall_ms,
-                    retention_ms,
-                    base,
-                }),
+                retention: group.retention(config).filter(|_| is_removable(id, config)),
+                expires_stale_offsets: config.expires_stale_offsets,
                 is_subscribed_to: &|topic| group.is_subscribed_to(topic),
                 topics: ctx.topics,
                 unknown_retention_ms: retention_ms,
-                now_ms,
+                at: ctx.at,
             };
             let (tombstones, all_expired) = expired(state.offsets, id, &expiry, &mut unknown, limit);
             ctx.counters.offset_expirations += tombstones.len() as u64;

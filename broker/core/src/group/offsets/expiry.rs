@@ -1,9 +1,12 @@
 //! Retention of committed offsets (KIP-211).
+//!
+//! An offset that has not been used for the retention time is stale. It expires only if somebody has asked for that:
+//! the administrator with `offsets.retention.minutes`, or the client in its commit.
 
 use super::store::{Committed, Store};
 use crate::coordinator::{Presence, UnknownPartitions};
-use crate::group::Topics;
 use crate::group::records::{OffsetKey, Record};
+use crate::group::{Timestamps, Topics};
 use ottla_types::{TimestampMs, TopicIdPartition};
 use std::sync::Arc;
 
@@ -16,24 +19,22 @@ pub enum ExpiryBase {
     Since(TimestampMs),
 }
 
+/// Decides when an offset that no member uses becomes stale.
 #[derive(Debug, Clone, Copy)]
 pub struct Retention {
-    pub wall_ms: TimestampMs,
     pub retention_ms: i64,
     pub base: ExpiryBase,
 }
 
 impl Retention {
-    fn is_expired(&self, committed: &Committed) -> bool {
-        if let Some(expire_timestamp_ms) = committed.value.expire_timestamp_ms {
-            return self.wall_ms >= expire_timestamp_ms;
-        }
+    /// The wall-clock time from which the offset is stale, which is when Kafka would delete it.
+    pub fn end_ms(&self, committed: &Committed) -> TimestampMs {
         let since = match self.base {
             ExpiryBase::Commit => committed.value.commit_timestamp_ms,
             // An offset that a tool commits to an empty group gets the full retention period.
             ExpiryBase::Since(empty) => empty.max(committed.value.commit_timestamp_ms),
         };
-        self.wall_ms.saturating_sub(since) >= self.retention_ms
+        committed.value.expire_timestamp_ms.unwrap_or(since.saturating_add(self.retention_ms))
     }
 }
 
@@ -41,12 +42,21 @@ impl Retention {
 pub struct GroupExpiry<'a> {
     /// `None` while retention is suspended for the group.
     pub retention: Option<Retention>,
+    /// False if only the offsets expire whose commit has named a retention time.
+    pub expires_stale_offsets: bool,
     /// Offsets of subscribed topics are exempt from retention.
     pub is_subscribed_to: &'a dyn Fn(&str) -> bool,
     pub topics: &'a dyn Topics,
     /// The retention of the offsets of unknown partitions; `None` while cleanup is paused.
     pub unknown_retention_ms: Option<i64>,
-    pub now_ms: u64,
+    pub at: Timestamps,
+}
+
+impl GroupExpiry<'_> {
+    fn is_expired(&self, retention: Retention, committed: &Committed) -> bool {
+        let may_expire = self.expires_stale_offsets || committed.value.expire_timestamp_ms.is_some();
+        may_expire && self.at.wall_ms >= retention.end_ms(committed)
+    }
 }
 
 /// The presence of the partition for which an offset was committed.
@@ -73,11 +83,13 @@ pub fn expired(
             let pending = store.is_pending(group, topic, *partition);
             let id = TopicIdPartition { topic_id: committed.value.topic_id, partition: *partition };
             let is_old = match presence(expiry.topics, topic, id) {
-                Presence::Exists => retention.is_some_and(|retention| retention.is_expired(committed)),
+                Presence::Exists => {
+                    retention.is_some_and(|retention| expiry.is_expired(retention, committed))
+                }
                 // No deletion can be matched to an offset without a topic id, and a new topic of the name would
                 // inherit it. Only a pause keeps it.
                 Presence::Unknown if id.topic_id.is_zero() => expiry.unknown_retention_ms.is_some(),
-                missing => unknown.is_obsolete(id, missing, expiry.unknown_retention_ms, expiry.now_ms),
+                missing => unknown.is_obsolete(id, missing, expiry.unknown_retention_ms, expiry.at.now_ms),
             };
             if pending || tombstones.len() >= limit || !is_old {
                 all = false;

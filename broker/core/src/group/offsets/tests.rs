@@ -117,9 +117,17 @@ fn a_commit_that_cannot_be_appended_changes_nothing() {
     assert_eq!(harness.committed("g"), 1);
 }
 
+/// A harness whose `offsets.retention.minutes` is set.
+pub(super) fn expiring() -> Harness {
+    let mut harness = harness();
+    harness.settings.broker.expires_stale_offsets = true;
+    harness.shard.set_settings(harness.settings.clone().into());
+    harness
+}
+
 #[test]
 fn offsets_of_an_empty_group_expire_and_the_group_with_them() {
-    let mut harness = harness();
+    let mut harness = expiring();
     let member = harness.joined(joiner("g", ""));
     harness.sync("g", &member, &[]);
     harness.commit("g", &member.member_id, 1, 5);
@@ -139,7 +147,7 @@ fn offsets_of_an_empty_group_expire_and_the_group_with_them() {
 
 #[test]
 fn offsets_without_a_group_expire_by_their_commit_or_their_own_retention() {
-    let mut harness = harness();
+    let mut harness = expiring();
     harness.commit("simple", "", -1, 1);
     harness.advance(7 * DAY_MS - 3_600_000);
     assert_eq!(harness.committed("simple"), 1);
@@ -155,7 +163,7 @@ fn offsets_without_a_group_expire_by_their_commit_or_their_own_retention() {
 
 #[test]
 fn a_commit_to_a_group_that_was_empty_for_long_is_kept_its_full_time() {
-    let mut harness = harness();
+    let mut harness = expiring();
     let member = harness.joined(joiner("g", ""));
     harness.sync("g", &member, &[]);
     harness.commit("g", &member.member_id, 1, 5);

@@ -138,7 +138,7 @@ fn a_member_that_kept_its_partition_commits_with_its_previous_epoch() {
 
 #[test]
 fn retention_spares_a_group_with_pending_offsets() {
-    let mut harness = harness();
+    let mut harness = super::tests::expiring();
     harness.commit("g", "", -1, 1);
     send(&mut harness, "g", A, 2);
     send(&mut harness, "only-pending", A, 3);

@@ -16,7 +16,7 @@ use crate::process::blocking;
 use crate::process::clock::Clock;
 use crate::replicas::{Partition, Wait};
 use ottla_core::diagnostics::GroupEvents;
-use ottla_core::group::coordinator::{PROGRESS_INTERVAL_MS, Progress};
+use ottla_core::group::coordinator::{AbandonedGroup, PROGRESS_INTERVAL_MS, Progress};
 use ottla_core::group::{
     self as machine, CoordinatorResult, GroupSettings, RequestContext, Timestamps, Token,
 };
@@ -132,6 +132,36 @@ impl Shard {
         });
     }
 
+    /// Replaces the shard's reservations in the ledger with its size.
+    pub(super) async fn measure_memory(&self) {
+        if let Some(machine) = &mut self.lock().await.machine {
+            blocking::run_if(true, || machine.measure_memory());
+        }
+    }
+
+    /// Measures the shard, and adds the groups that may give way to `groups`.
+    pub(super) async fn list_abandoned(&self, groups: &mut Vec<AbandonedGroup>) {
+        if let Some(machine) = &mut self.lock().await.machine {
+            blocking::run_if(true, || {
+                machine.measure_memory();
+                groups.extend(machine.abandoned_groups());
+            });
+        }
+    }
+
+    /// Deletes those of `groups` that are still abandoned, and returns them without waiting for replication.
+    pub(super) async fn give_way(
+        self: &Arc<Self>,
+        groups: &[AbandonedGroup],
+    ) -> Result<Vec<AbandonedGroup>, ErrorCode> {
+        let mut state = self.lock().await;
+        blocking::run_if(true, || {
+            let machine = state.machine.as_mut().ok_or(ErrorCode::NotCoordinator)?;
+            let outcome = self.context.with_call(|call| machine.give_way(call, groups));
+            self.apply(&mut state, outcome)
+        })
+    }
+
     /// Handles the expired timers and returns the next deadline.
     pub(super) async fn fire_timers(self: &Arc<Self>) -> Option<u64> {
         loop {
@@ -142,6 +172,7 @@ impl Shard {
                 return Some(self.context.clock.now_ms() + PROGRESS_INTERVAL_MS);
             }
             let (machine, progress) = (state.machine.as_mut()?, self.progress()?);
+            machine.observe_wall_clock(self.context.clock.wall_ms());
             machine.observe_progress(progress);
             let next = machine.poll_timeout();
             if next.is_none_or(|next| next > progress.now_ms) {

@@ -37,7 +37,8 @@ pub(super) fn samples() -> Vec<Sample> {
     let request = |call| ForwardedRequest { cluster_id: "cluster".into(), call };
     let response = |result, leader| ForwardedResponse { result, offset: 9, leader };
     let probes = vec![Probe { topic_id: TOPIC_ID, partition: 4, offset: 50 }];
-    let progress = |time_ms| Some(Progress { high_watermark: 60, time_ms, is_finished: false });
+    let progress =
+        |time_ms| Some(Progress { high_watermark: 60, time_ms, is_finished: false, deleted_until: None });
     vec![
         sample("handshake.member", Handshake::new(BROKER, Some("cluster"))),
         sample(

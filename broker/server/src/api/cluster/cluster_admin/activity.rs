@@ -1,6 +1,7 @@
 //! Reports traffic, sizes and lag, without the topics and groups that the client may not describe.
 
 use super::failed;
+use crate::activity::groups::Selection;
 use crate::api::Context;
 use ottla_protocol::cluster_admin::AdminResponse;
 use ottla_protocol::cluster_admin::activity::{Activity, ManagedKind, Query};
@@ -21,16 +22,8 @@ pub(super) async fn describe(context: &Context, query: Query) -> AdminResponse {
                 || monitor.topics(name.as_deref()).into_iter().filter(|it| sees_topic(&it.name)).collect();
             Activity { topics: context.broker.admission.run_heavy(read).await, ..Activity::default() }
         }
-        Query::Groups {} => {
-            let mut groups = monitor.groups().await;
-            groups.retain(|group| sees_group(&group.id));
-            for group in &mut groups {
-                let topic_count = group.lags.len();
-                group.lags.retain(|(topic, _)| sees_topic(topic));
-                group.has_hidden_topics = group.lags.len() < topic_count;
-            }
-            Activity { groups, ..Activity::default() }
-        }
+        Query::Groups {} => groups(context, None, "").await,
+        Query::MatchingGroups { topic, text } => groups(context, topic.as_deref(), &text).await,
         Query::Traffic { topic: None, period } if may_on_cluster(Operation::Describe) => {
             monitor.broker_traffic(period)
         }
@@ -57,4 +50,17 @@ pub(super) async fn describe(context: &Context, query: Query) -> AdminResponse {
         }
     };
     AdminResponse::Activity(activity)
+}
+
+async fn groups(context: &Context, topic: Option<&str>, text: &str) -> Activity {
+    let list = context.broker.activity.groups().await;
+    let select = || {
+        list.select(&Selection {
+            topic,
+            text,
+            sees_group: &|id| context.may(Operation::Describe, Resource::group(id)),
+            sees_topic: &|name| context.may_describe_topic(name),
+        })
+    };
+    context.broker.admission.run_heavy(select).await
 }

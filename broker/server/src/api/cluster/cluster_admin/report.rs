@@ -51,6 +51,9 @@ pub(super) async fn describe_broker(context: &Context) -> BrokerReport {
         broker.queues.blocked().into_iter().map(|(group, cause)| (group.to_string(), cause)).collect();
     hide_groups(&mut report, |group| context.may(Operation::Describe, Resource::group(group)));
     add_backlogs(&mut report, context);
+    for group in &mut report.groups {
+        group.missed_ranges.retain(|(topic, ..)| context.may_describe_topic(topic));
+    }
     let late = &mut report.late_transactions;
     report.hidden.late_transactions =
         remove_unless(late, |late| context.may_describe_topic(&late.topic)).len();
@@ -120,6 +123,7 @@ fn hide_groups(report: &mut BrokerReport, is_visible: impl Fn(&str) -> bool) {
     for group in remove_unless(&mut report.groups, |group| is_visible(&group.group)) {
         let longest = if group.members > 0 { &mut hidden.running_lag_ms } else { &mut hidden.stopped_lag_ms };
         *longest = group.lag_ms.max(*longest);
+        hidden.groups_with_missed_records += usize::from(group.missed_records > 0);
     }
     hidden.groups_with_unknown_lag =
         remove_unless(&mut report.groups_with_unknown_lag, |group| is_visible(group)).len();
