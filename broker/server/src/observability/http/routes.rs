@@ -8,7 +8,9 @@ use http_body_util::{BodyExt, Limited};
 use hyper::body::Incoming;
 use hyper::header::{ACCEPT_ENCODING, ALLOW, CONTENT_ENCODING, HeaderValue, VARY};
 use hyper::{Method, Request, StatusCode};
+use ottla_core::memory::Charge;
 use ottla_observability::http::{self, HttpResponse, Peer, text};
+use tokio::time::Instant;
 
 use super::MAX_BODY_BYTES;
 use crate::metrics::Metrics;
@@ -45,8 +47,24 @@ pub(super) struct Scrapes(tokio::sync::Mutex<InFlightBodies>);
 
 #[derive(Debug, Default)]
 struct InFlightBodies {
-    plain: Vec<Weak<[u8]>>,
-    gzip: Vec<Weak<[u8]>>,
+    plain: Vec<Weak<Scrape>>,
+    gzip: Vec<Weak<Scrape>>,
+}
+
+#[derive(Debug)]
+struct Scrape {
+    body: Vec<u8>,
+    /// The clients that have asked before this time share the scrape.
+    began_at: Instant,
+    _charge: Charge,
+}
+
+struct SharedScrape(Arc<Scrape>);
+
+impl AsRef<[u8]> for SharedScrape {
+    fn as_ref(&self) -> &[u8] {
+        &self.0.body
+    }
 }
 
 impl Scrapes {
@@ -60,20 +78,28 @@ impl Scrapes {
     }
 
     async fn render(&self, metrics: &Metrics, is_gzip: bool) -> Bytes {
+        let asked_at = Instant::now();
         let mut all = self.0.lock().await;
         let sent = if is_gzip { &mut all.gzip } else { &mut all.plain };
-        sent.retain(|body| body.strong_count() > 0);
-        let unread: Vec<Arc<[u8]>> = sent.iter().filter_map(Weak::upgrade).collect();
+        sent.retain(|scrape| scrape.strong_count() > 0);
+        let unread: Vec<Arc<Scrape>> = sent.iter().filter_map(Weak::upgrade).collect();
+        let is_full = unread.iter().map(|scrape| scrape.body.len()).sum::<usize>() > UNREAD_BYTES;
         if let Some(newest) =
-            unread.last().filter(|_| unread.iter().map(|body| body.len()).sum::<usize>() > UNREAD_BYTES)
+            unread.into_iter().next_back().filter(|newest| is_full || asked_at < newest.began_at)
         {
-            return Bytes::from_owner(Arc::clone(newest));
+            return Bytes::from_owner(SharedScrape(newest));
         }
-        let text = metrics.scrape().await.into_bytes();
-        let body: Arc<[u8]> =
-            if is_gzip { crate::process::blocking::run_if(true, || gzip(&text)) } else { text }.into();
-        sent.push(Arc::downgrade(&body));
-        Bytes::from_owner(body)
+        let began_at = Instant::now();
+        let mut body = metrics.scrape().await.into_bytes();
+        let mut charge = metrics.charge(body.len());
+        if is_gzip {
+            body = crate::process::blocking::run_if(true, || gzip(&body));
+            charge.set(body.len());
+        }
+        body.shrink_to_fit();
+        let scrape = Arc::new(Scrape { body, began_at, _charge: charge });
+        sent.push(Arc::downgrade(&scrape));
+        Bytes::from_owner(SharedScrape(scrape))
     }
 }
 
