@@ -136,13 +136,17 @@ fn every_codec_round_trips() {
 fn consumed_json_can_be_produced() {
     let broker = Broker::start();
     broker.ok(&["topic", "create", "a", "b"]);
-    let sent = r#"{"key":"k","value_base64":"AP8=","headers":[{"name":"h","value":null}],"timestamp":1500000000}"#;
+    let sent =
+        r#"{"key":"k","value_base64":"AP8=","headers":[{"name":"h","value":null}],"timestamp":1500000000}"#;
     broker.ok_with(&["produce", "a", "-f", "json"], sent);
     let read = broker.ok(&["consume", "a", "--from-beginning", "-e", "-f", "json"]);
     broker.ok_with(&["produce", "b", "-f", "json"], &read);
     let again = broker.ok(&["consume", "b", "--from-beginning", "-e", "-f", "json"]);
     assert_eq!(again, read.replace(r#""topic":"a""#, r#""topic":"b""#));
-    assert!(read.contains(r#""value_base64":"AP8=""#) && read.contains(r#""timestamp":1500000000000"#), "{read}");
+    assert!(
+        read.contains(r#""value_base64":"AP8=""#) && read.contains(r#""timestamp":1500000000000"#),
+        "{read}"
+    );
 }
 
 #[test]

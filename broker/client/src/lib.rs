@@ -40,7 +40,8 @@ pub use ottla_protocol::cluster_admin::activity;
 pub use ottla_protocol::cluster_admin::{
     AwaitedMember, BrokerReport, BrokerStatus, ClusterStatus, Disconnected, GroupReport, HeldPermit,
     HiddenFindings, LateTransaction, MetadataState, NearLimit, PartitionCounts, PermitDecision,
-    PermitRequest, QueueBacklog, Reason, ReasonKind, Reasons, RequestLimit, SLOW_FOLLOWER_MS, SingleReplicaPolicy,
+    PermitRequest, QueueBacklog, Reason, ReasonKind, Reasons, RequestLimit, SLOW_FOLLOWER_MS,
+    SingleReplicaPolicy,
 };
 pub use reader::Batches;
 pub use response_memory::{Reservation, ResponseMemory};

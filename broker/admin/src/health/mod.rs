@@ -1,7 +1,7 @@
 //! Finds the cluster's problems, each with a suggested next step.
 
-mod durability;
 mod backlogs;
+mod durability;
 mod groups;
 mod hidden;
 mod limits;
