@@ -123,11 +123,11 @@ pub struct MirrorSource {
 /// Selects names with regular expressions.
 #[derive(KubeSchema, Serialize, Deserialize, Clone, Debug, PartialEq, Eq)]
 pub struct Selection {
-    /// Regular expressions, of which one must match the whole name. An empty list selects nothing.
+    /// Names or regular expressions, of which one must match the whole name. An empty list selects nothing.
     #[serde(default = "everything")]
     #[schemars(length(max = 200), inner(length(min = 1, max = 300)))]
     pub include: Vec<String>,
-    /// Regular expressions, of which none may match the whole name.
+    /// Names or regular expressions, of which none may match the whole name.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     #[schemars(length(max = 200), inner(length(min = 1, max = 300)))]
     pub exclude: Vec<String>,
@@ -151,7 +151,7 @@ impl Default for Selection {
 )]
 #[serde(rename_all = "camelCase")]
 pub struct Promotion {
-    /// Regular expressions, each of which must match the whole name of a mirrored topic.
+    /// Names or regular expressions, each of which must match the whole name of a mirrored topic.
     #[schemars(length(min = 1, max = 200), inner(length(min = 1, max = 300)))]
     pub topics: Vec<String>,
     /// Fails over at once, without the source. Records that have not been copied are lost.
