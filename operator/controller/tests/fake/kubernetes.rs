@@ -121,7 +121,9 @@ impl FakeKubernetes {
         if !is_apply && !objects.contains_key(path) {
             return missing(path);
         }
-        let object = objects.entry(path.to_owned()).or_insert(json!({"metadata": {"uid": path}}));
+        let namespace = path.split('/').skip_while(|part| *part != "namespaces").nth(1);
+        let new = json!({"metadata": {"uid": path, "namespace": namespace, "resourceVersion": "1"}});
+        let object = objects.entry(path.to_owned()).or_insert(new);
         merge(object, &body);
         if is_apply {
             object["metadata"]["generation"] = json!(1);

@@ -58,6 +58,10 @@ pub struct Operator {
 impl Operator {
     /// Watches the namespaces `shop` and `team`, from the caller's next `await`. It does not resync.
     pub fn start(fixture: &Fixture) -> Self {
+        Self::start_with(fixture, &[])
+    }
+
+    pub fn start_with(fixture: &Fixture, flags: &[&str]) -> Self {
         let server = Arc::new(Server {
             objects: fixture.kubernetes.clone(),
             faults: Mutex::new(Box::new(|_| None)),
@@ -69,7 +73,7 @@ impl Operator {
             tower::service_fn(move |request| serving.clone().respond(request).map(Ok::<_, tower::BoxError>));
         let client = kube::Client::new(service, "shop");
         let line = "x --broker-image=ottla:1 --watch-namespaces=shop,team --lease-namespace=shop --resync-seconds=3600";
-        let args = Cli::parse_from(line.split(' ')).args;
+        let args = Cli::parse_from(line.split(' ').chain(flags.iter().copied())).args;
         let context = run::context(&args, client.clone(), fixture.brokers.clone()).unwrap();
         let election = Election { client: api_client::resilient(client), runtime: Handle::current() };
         let leading = context.clone();
