@@ -47,6 +47,7 @@ def released(request, name, tmp_path):
 def test_an_upgrade_can_be_rolled_back_until_that_is_refused(released, image, make_load):
     namespace, old_image = released
     is_before_0_4 = old_image.endswith(("ed53f8b", "4633718"))
+    is_0_5 = old_image.endswith("2ade09df")
     release, cluster = Release(namespace, image, name="mine", chart=CHART), Cluster(namespace, "mine")
 
     def settle(operator, brokers):
@@ -76,7 +77,8 @@ def test_an_upgrade_can_be_rolled_back_until_that_is_refused(released, image, ma
         cluster.change(pools=[{**pool, "replicas": 1}], rollout={"clientRefreshSeconds": 0})
         cluster.wait_settled(4, 240)
         assert before.items() < cluster.uids().items() and claims < cluster.claims().keys()
-        assert "spec.pools" in release.refused_rollback(1)
+        if not is_0_5:
+            assert "spec.pools" in release.refused_rollback(1)
         cluster.change(pools=[{**pool, "replicas": 0}])
         cluster.wait_settled(3, 240)
         cluster.change(pools=None, rollout={"clientRefreshSeconds": None})
@@ -90,6 +92,9 @@ def test_an_upgrade_can_be_rolled_back_until_that_is_refused(released, image, ma
 
         upgrade(image=image, features={"upgrade": "Automatic"})
         settle(image, image)
+        if is_0_5:
+            # That release supports every feature level, so nothing refuses its return.
+            return
         eventually(lambda: cluster.condition("RollbackPossible")[0] == "False", what="the levels are raised")
         for revision in (1, 4):
             assert "but the cluster is at" in release.refused_rollback(revision)

@@ -49,7 +49,7 @@ spec:
                 description: The ACLs to copy, by principal (`User:alice`) or by resource (`Topic:orders`). The principals of the Cluster's Users are always excluded.
                 properties:
                   exclude:
-                    description: Regular expressions, of which none may match the whole name.
+                    description: Names or regular expressions, of which none may match the whole name.
                     items:
                       maxLength: 300
                       minLength: 1
@@ -59,7 +59,7 @@ spec:
                   include:
                     default:
                     - .*
-                    description: Regular expressions, of which one must match the whole name. An empty list selects nothing.
+                    description: Names or regular expressions, of which one must match the whole name. An empty list selects nothing.
                     items:
                       maxLength: 300
                       minLength: 1
@@ -105,7 +105,7 @@ spec:
                 description: The groups whose committed offsets are copied.
                 properties:
                   exclude:
-                    description: Regular expressions, of which none may match the whole name.
+                    description: Names or regular expressions, of which none may match the whole name.
                     items:
                       maxLength: 300
                       minLength: 1
@@ -115,7 +115,7 @@ spec:
                   include:
                     default:
                     - .*
-                    description: Regular expressions, of which one must match the whole name. An empty list selects nothing.
+                    description: Names or regular expressions, of which one must match the whole name. An empty list selects nothing.
                     items:
                       maxLength: 300
                       minLength: 1
@@ -148,7 +148,7 @@ spec:
                       nullable: true
                       type: integer
                     topics:
-                      description: Regular expressions, each of which must match the whole name of a mirrored topic.
+                      description: Names or regular expressions, each of which must match the whole name of a mirrored topic.
                       items:
                         maxLength: 300
                         minLength: 1
@@ -212,7 +212,7 @@ spec:
                 description: The topics to copy, except those that begin with `__`. A topic that is already mirrored continues when it is no longer selected.
                 properties:
                   exclude:
-                    description: Regular expressions, of which none may match the whole name.
+                    description: Names or regular expressions, of which none may match the whole name.
                     items:
                       maxLength: 300
                       minLength: 1
@@ -222,7 +222,7 @@ spec:
                   include:
                     default:
                     - .*
-                    description: Regular expressions, of which one must match the whole name. An empty list selects nothing.
+                    description: Names or regular expressions, of which one must match the whole name. An empty list selects nothing.
                     items:
                       maxLength: 300
                       minLength: 1
@@ -349,7 +349,7 @@ spec:
                           nullable: true
                           type: integer
                         topics:
-                          description: Regular expressions, each of which must match the whole name of a mirrored topic.
+                          description: Names or regular expressions, each of which must match the whole name of a mirrored topic.
                           items:
                             maxLength: 300
                             minLength: 1
@@ -381,7 +381,7 @@ spec:
                 nullable: true
                 properties:
                   exclude:
-                    description: Regular expressions, of which none may match the whole name.
+                    description: Names or regular expressions, of which none may match the whole name.
                     items:
                       maxLength: 300
                       minLength: 1
@@ -391,7 +391,7 @@ spec:
                   include:
                     default:
                     - .*
-                    description: Regular expressions, of which one must match the whole name. An empty list selects nothing.
+                    description: Names or regular expressions, of which one must match the whole name. An empty list selects nothing.
                     items:
                       maxLength: 300
                       minLength: 1

@@ -119,7 +119,7 @@ spec:
                 - racks
                 type: object
               replicationFactor:
-                description: Number of replicas of each partition. A change starts a reassignment. If not set, the topic is created with the cluster's default, or 1 with `placement`, and the operator does not manage its replication factor.
+                description: Number of replicas of each partition. A change starts a reassignment. If not set, the topic is created with the cluster's default, limited to the brokers that `placement` allows, and the operator does not manage its replication factor.
                 format: int32
                 maximum: 15.0
                 minimum: 1.0
