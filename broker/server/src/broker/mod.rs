@@ -114,6 +114,12 @@ pub struct Broker {
     http: Option<HttpServer>,
 }
 
+fn new_metrics(config: &BrokerConfig) -> Arc<Metrics> {
+    let options =
+        MetricsOptions { topics_max: config.metrics_topics_max, partitions: config.partition_metrics };
+    Arc::new(Metrics::new(options).with_memory(config.memory.ledger.clone()))
+}
+
 impl Broker {
     /// Starts a broker on the current runtime and returns once it serves clients.
     pub async fn start(config: BrokerConfig, levels: Levels, host: Host) -> Result<Self, StartError> {
@@ -131,9 +137,7 @@ impl Broker {
         let http = bind_http(&config)?;
         let config = Arc::new(config.with_bound_ports(&listeners));
 
-        let options =
-            MetricsOptions { topics_max: config.metrics_topics_max, partitions: config.partition_metrics };
-        let metrics = Arc::new(Metrics::new(options).with_memory(config.memory.ledger.clone()));
+        let metrics = new_metrics(&config);
         let (peers, peer_failures) = Peers::new(&config, &tls);
         let registration = Arc::new(Registration::new(config.node_id));
         let replicas = Arc::new(Replicas::new(activities));
@@ -156,11 +160,12 @@ impl Broker {
         let help = "Bytes of the budget for request frames that are free.";
         metrics.add_gauge("ottla_request_memory_available_bytes", help, server.budget_gauge());
         tls.report_to(&metrics);
+        let is_read_only = config.restricts_access();
         let state = HttpState {
             metrics: metrics.clone(),
             health: gate.clone(),
             levels: levels.clone(),
-            is_read_only: config.restricts_access(),
+            is_read_only,
         };
         let http = http.map(|http| HttpServer::start(http, state)).transpose()?;
 
