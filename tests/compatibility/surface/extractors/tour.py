@@ -33,8 +33,8 @@ SETTINGS = {
     "log.cleaner.io.max.bytes.per.second": 1000,
     "ottla.shutdown.permit.timeout.ms": 1,
 }
-# The series of this metric appear after five minutes, so its labels are not guarded.
-UNSAMPLED = {"ottla_late_transaction_idle_seconds"}
+# The series of these metrics need five minutes or a small volume, so their labels are not guarded.
+UNSAMPLED = {"ottla_late_transaction_idle_seconds", "ottla_share_large_backlog_bytes"}
 # The objects whose keys are data.
 MAPS = (".configs",)
 TYPES = {dict: "object", list: "array", str: "string", bool: "boolean", int: "integer", float: "number"}
@@ -159,6 +159,13 @@ def queues(tour: Tour) -> None:
         tour.show("queue describe", "jobs")
         tour.show("queue list")
         tour.show("queue redrive", "jobs")
+        tour.do("config set topic/jobs ottla.retention.unfinished.bytes=1000000")
+    tour.create("trimmed", [1])
+    tour.do("group reset-offsets slow --topic trimmed --to-earliest --execute")
+    tour.append("trimmed", [b"missed"])
+    with tour.cluster.brokers[1].wire() as wire:
+        topics = [{"Name": "trimmed", "Partitions": [{"PartitionIndex": 0, "Offset": 1}]}]
+        wire.call("DeleteRecords", {"Topics": topics, "TimeoutMs": 10_000})
 
 
 def transactions(tour: Tour) -> None:
