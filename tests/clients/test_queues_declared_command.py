@@ -79,10 +79,18 @@ def test_an_existing_topic_keeps_its_settings(shell, start, jobs):
     before = shell.settings("topic/$Q")
     printed = shell(f"ottla queue create $Q --from {start} --filter type=mail 2>&1").decode()
     assert f"with {jobs} jobs" in printed and "retention can delete unfinished jobs" in printed
-    assert shell.settings("topic/$Q") == before
+    assert shell.settings("topic/$Q") == before | {"ottla.delivery.max.delay.ms": "604800000"}
     assert shell.settings("topic/dead.$Q")["max.message.bytes"] == "5000000"
     shell(" && ".join(re.findall("`(.*)`", printed)))
     assert b"note" not in shell("ottla queue create $Q 2>&1")
+
+
+@pytest.mark.parametrize(("options", "delivered"), [("", b"now\n"), ("-c ottla.delivery.max.delay.ms=0", b"later\n")])
+def test_a_job_that_is_older_than_its_queue_keeps_its_delay_unless_delays_are_off(shell, options, delivered):
+    shell(f"ottla topic create $Q {options}")
+    shell("ottla produce $Q -H ottla-deliver-after=3600000 later && ottla produce $Q now")
+    shell("ottla queue create $Q --from earliest")
+    assert shell("ottla consume $Q --queue $Q --count 1") == delivered
 
 
 def test_a_refused_queue_leaves_nothing_behind(shell):

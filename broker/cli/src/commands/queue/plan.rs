@@ -4,20 +4,23 @@ use super::current::{Queue, Settings, dead_letter_topic_of, topics_of};
 use super::options::QueueOptions;
 use crate::output::{self, note};
 use anyhow::{Context, ensure};
-use ottla_client::{Admin, ConfigEntry, ConfigResource, NewTopic, TopicDescription};
-use ottla_types::ErrorCode;
+use ottla_client::{Admin, AlterOp, ConfigEntry, ConfigResource, NewTopic, TopicDescription};
 use ottla_types::share::{
     ACCEPTS_DEAD_LETTERS, DEAD_LETTER_TOPIC, GROUP_HEADER_ENABLE, QUEUE_TOPIC_DEFAULTS, TOPICS,
     UNFINISHED_BYTES,
 };
+use ottla_types::{ErrorCode, tier};
 
 const MAX_MESSAGE_BYTES: &str = "max.message.bytes";
+const MAX_DELAY: &str = "ottla.delivery.max.delay.ms";
 
 #[derive(Default)]
 pub(super) struct Plan {
     pub(super) new_topics: Vec<NewTopic>,
     /// The number of partitions with jobs, in new and existing topics.
     pub(super) partitions: usize,
+    /// The existing topics that would ignore a job's delay, although nobody has chosen that.
+    without_delays: Vec<String>,
     /// What the existing topics lack.
     notes: Vec<String>,
     /// The highest limit among existing topics that have raised it. Letters need it too, to hold their copies.
@@ -78,7 +81,11 @@ impl Plan {
             self.notes.push(format!("topic {name:?} keeps its {}", output::count(partitions, "partition")));
         }
         match admin.describe_configs(&ConfigResource::topic(name), None, false).await {
-            Ok(entries) => {
+            Ok(mut entries) => {
+                if takes_delays(&entries) {
+                    self.without_delays.push(name.clone());
+                    entries.retain(|entry| entry.key != MAX_DELAY);
+                }
                 self.notes.extend(entries.iter().filter_map(|entry| shortcoming(name, entry)));
                 let limit = entries.iter().find(|entry| entry.key == MAX_MESSAGE_BYTES);
                 self.max_message_bytes = self.max_message_bytes.max(limit.and_then(raised_value));
@@ -94,6 +101,7 @@ impl Plan {
             self.validate(queue, &changes).await?;
         }
         self.create_topics(&queue.admin, false).await?;
+        self.allow_delays(&queue.admin).await;
         if !changes.is_empty() {
             queue
                 .set(changes)
@@ -104,6 +112,20 @@ impl Plan {
             note!("note: {text}");
         }
         Ok(())
+    }
+
+    /// A user who may declare a queue need not be allowed to change its topics, so a failure is only reported.
+    async fn allow_delays(&self, admin: &Admin) {
+        let defaults = QUEUE_TOPIC_DEFAULTS.into_iter().filter(|(key, _)| *key == MAX_DELAY);
+        let changes: Vec<_> =
+            defaults.map(|(key, value)| (key.to_owned(), AlterOp::Set(value.to_owned()))).collect();
+        for topic in &self.without_delays {
+            if let Err(error) = admin.alter_configs(&ConfigResource::topic(topic), &changes, false).await {
+                note!(
+                    "note: in topic {topic:?}, producers cannot delay jobs, because {MAX_DELAY} was not set: {error}"
+                );
+            }
+        }
     }
 
     async fn validate(&self, queue: &Queue, changes: &Settings) -> anyhow::Result<()> {
@@ -169,6 +191,12 @@ fn raised_value(entry: &ConfigEntry) -> Option<i32> {
     let inherited: Option<i32> =
         entry.synonyms.get(1).and_then(|synonym| synonym.value.as_ref()?.parse().ok());
     inherited.is_none_or(|inherited| own > inherited).then_some(own)
+}
+
+/// True if an existing topic should get a queue's delays. With them, a tiered topic could outgrow the disks.
+fn takes_delays(entries: &[ConfigEntry]) -> bool {
+    let is_tiered = |entry: &ConfigEntry| entry.key == tier::ENABLE && entry.value.as_deref() == Some("true");
+    entries.iter().any(|entry| entry.key == MAX_DELAY && !entry.is_set()) && !entries.iter().any(is_tiered)
 }
 
 /// Explains a setting in which an existing topic is worse for a queue than one that is created for it.
