@@ -12,7 +12,9 @@ fn join(controller: &mut Controller, id: i32, rack: Option<&str>) {
     beat(controller, 0, id);
 }
 
+/// Sends a heartbeat after the earlier records have been appended.
 fn beat(controller: &mut Controller, now_ms: u64, id: i32) {
+    controller.appended(controller.image().offset() + 1);
     let request = heartbeat(controller, id);
     controller.handle(now_ms, Request::BrokerHeartbeat(request));
 }
