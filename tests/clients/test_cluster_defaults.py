@@ -66,7 +66,8 @@ def test_consumers_and_acks_all_wait_for_the_disk_and_acks_1_only_on_request():
     mount = block_disk(64)
     with Ottla(data_dirs=[mount / "data"]) as broker, broker.wire() as wire:
         record = batches.batch([b"x"])
-        for topic, configs in {"default": {}, "explicit": {"flush.messages": 1}, "cached": {"flush.messages": 99}}.items():
+        topics = {"default": {}, "explicit": {"flush.messages": 1}, "cached": {"flush.messages": 99}}
+        for topic, configs in topics.items():
             create_topic(wire, topic, configs=configs)
             eventually(lambda topic=topic: code(produce(wire, topic, record)) == "NONE")
         with stalled(mount, broker, "write"):
