@@ -1,5 +1,6 @@
 """A declared queue keeps its jobs and dead letters from retention, and is refused before it fills a volume."""
 
+import contextlib
 import json
 import os
 
@@ -9,6 +10,7 @@ from harness import batches
 from harness import partitions as at
 from harness.cli import Shell
 from harness.cluster import Cluster
+from harness.disks import fill as fill_disk
 from harness.disks import small_disk
 from harness.mirror import metric, offset_range
 from harness.queues import ACCEPT, SETTINGS, Queue
@@ -118,3 +120,22 @@ def test_a_leader_refuses_jobs_for_a_follower_whose_volume_is_nearly_full(tmp_pa
             assert metric(cluster, "ottla_share_large_backlog_bytes") >= 2_000_000
             (folder / "other").unlink()
             eventually(lambda: answer() == "NONE", 60, pause=0.2)
+
+
+@pytest.mark.root
+def test_jobs_are_finished_while_the_volumes_of_all_replicas_are_full(tmp_path):
+    with contextlib.ExitStack() as stack:
+        cluster = Cluster(3, SETTINGS | {"share.coordinator.state.topic.replication.factor": 3})
+        for broker in cluster.brokers.values():
+            broker.data_dirs = [stack.enter_context(small_disk(64)) / "data"]
+        queue = declare(stack.enter_context(cluster), tmp_path)
+        at.write(cluster, "q", "ab")
+        member = queue.member()
+        assert (eventually(member.fetch), member.ack((0, 0, ACCEPT))) == ({0: 1}, 0)
+        for number, broker in cluster.brokers.items():
+            topic = f"filler-{number}"
+            cluster.create(topic, -1, -1, assignments=[{"PartitionIndex": 0, "BrokerIds": [number]}])
+            fill_disk(broker.data_dirs[0].parent)
+            answer = at.send(cluster, topic, batches.batch([os.urandom(200_000)]), retry=False)
+            assert code(answer) == "KAFKA_STORAGE_ERROR"
+        assert (eventually(member.fetch), member.ack((1, 1, ACCEPT))) == ({1: 1}, 0)

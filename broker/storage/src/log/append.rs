@@ -218,7 +218,6 @@ impl Log {
         now: TimestampMs,
     ) -> Result<Option<AppendInfo>, AppendError> {
         self.check_not_offline()?;
-        self.check_space(self.claim)?;
         let mut batches = PerBatch::<RecordBatch>::new();
         let mut next_offset = self.offsets.end();
         for batch in split(bytes) {
@@ -243,6 +242,7 @@ impl Log {
             batches.push(batch);
         }
         let (Some(first), Some(last)) = (batches.first(), batches.last()) else { return Ok(None) };
+        self.check_space(self.space_claim(&batches))?;
         let (base_offset, last_offset) = (first.header.base_offset, last.header.last_offset());
         let log_start_offset = self.offsets.start();
         if base_offset < self.offsets.end() {
@@ -282,7 +282,8 @@ impl Log {
         let headers: PerBatch<BatchHeader> = batches.iter().map(|batch| batch.header).collect();
         let slices: PerBatch<IoSlice<'_>> = batches.iter().map(|batch| IoSlice::new(&batch.bytes)).collect();
         let bytes = batches.iter().map(|batch| batch.bytes.len() as u64).sum();
-        self.write(Write { slices: &slices, bytes, batches: &headers, claim: self.claim }, now)?;
+        let claim = self.space_claim(batches);
+        self.write(Write { slices: &slices, bytes, batches: &headers, claim }, now)?;
         self.track_appended(batches, &headers, now);
         Ok(())
     }
