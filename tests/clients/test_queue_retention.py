@@ -13,7 +13,7 @@ from harness.cluster import Cluster
 from harness.disks import fill as fill_disk
 from harness.disks import small_disk
 from harness.mirror import metric, offset_range
-from harness.queues import ACCEPT, SETTINGS, Queue
+from harness.queues import ACCEPT, REJECT, SETTINGS, Queue
 from harness.tiers import EARLIEST
 from harness.transactions import code
 from harness.waiting import eventually
@@ -139,3 +139,19 @@ def test_jobs_are_finished_while_the_volumes_of_all_replicas_are_full(tmp_path):
             answer = at.send(cluster, topic, batches.batch([os.urandom(200_000)]), retry=False)
             assert code(answer) == "KAFKA_STORAGE_ERROR"
         assert (eventually(member.fetch), member.ack((1, 1, ACCEPT))) == ({1: 1}, 0)
+
+
+@pytest.mark.root
+def test_dead_letters_wait_instead_of_filling_the_volume(start_broker, tmp_path):
+    with small_disk(96) as folder:
+        broker = start_broker(SETTINGS, data_dirs=[folder / "data"])
+        queue = declare(broker, tmp_path)
+        fill(broker, "q")
+        member = queue.member()
+        for _ in range(100):
+            (offset,) = eventually(member.fetch)
+            assert member.ack((offset, offset, REJECT)) == 0
+        eventually(lambda: any("dead letters" in summary for summary in problems(queue)), 60)
+        queue.shell("ottla produce other 'there is room'")
+        assert 0 < offset_range(broker, "dlq.q")[1] < 10
+        broker.kill()

@@ -134,11 +134,7 @@ impl Partition {
         if is_fenced && !log.is_duplicate(batch.batch()) {
             return Err(ProduceFailed::ReadOnly);
         }
-        // Dead letters are not refused, because their jobs could not finish otherwise.
-        if origin == AppendOrigin::Client
-            && !state.holds.admits(&log, batch.batch().bytes.len() as u64)
-            && !log.is_duplicate(batch.batch())
-        {
+        if !state.holds.admits(&log, batch.batch().bytes.len() as u64) && !log.is_duplicate(batch.batch()) {
             log.record_rejected(&batch.batch().header, ProduceFailed::Backlog.code(), now.wall_ms);
             return Err(ProduceFailed::Backlog);
         }
