@@ -54,7 +54,7 @@ def test_a_backlog_beside_producers_arrives_whole_from_the_bulk_threads(start_br
     assert ("ottla-bulk" in thread_names(broker)) == (threads > 1)
 
 
-def test_a_copy_beside_producers_makes_the_leader_read_each_byte_once():
+def test_a_copy_beside_producers_makes_the_leader_verify_and_send_each_byte_once():
     with Cluster(2, SETTINGS) as cluster, cluster.brokers[1].wire() as wire:
         leader, follower = cluster.brokers.values()
         create_on(cluster, "live", [1, 2])
@@ -64,5 +64,5 @@ def test_a_copy_beside_producers_makes_the_leader_read_each_byte_once():
         moves = [{"Name": "old", "Partitions": [{"PartitionIndex": 0, "Replicas": [1, 2]}]}]
         assert wire.call("AlterPartitionReassignments", {"Topics": moves, "TimeoutMs": 30_000})["ErrorCode"] == 0
         eventually(lambda: write(leader, "live") == "NONE" and len(cluster.partitions("old")[0]["IsrNodes"]) == 2, 60)
-        assert read_bytes(leader) - before == pytest.approx(BATCHES * BATCH_BYTES, rel=0.1)
+        assert read_bytes(leader) - before == pytest.approx(2 * BATCHES * BATCH_BYTES, rel=0.1)
         assert follower.segments("old")[0].read_bytes() == leader.segments("old")[0].read_bytes()
