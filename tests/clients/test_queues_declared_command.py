@@ -93,6 +93,15 @@ def test_a_job_that_is_older_than_its_queue_keeps_its_delay_unless_delays_are_of
     assert shell("ottla consume $Q --queue $Q --count 1") == delivered
 
 
+def test_a_declared_topic_without_delays_refuses_a_delayed_job(shell):
+    shell("ottla topic create $Q && ottla config set group/$Q ottla.share.topics=$Q")
+    delayed = "ottla produce $Q -H ottla-deliver-after=3600000 later 2>&1 || true"
+    eventually(lambda: b"exceeds ottla.delivery.max.delay.ms, which is 0" in shell(delayed))
+    shell("ottla produce $Q now && ottla produce $Q -H ottla-deliver-after=0 due")
+    shell("ottla config set topic/$Q ottla.delivery.max.delay.ms=0")
+    eventually(lambda: b"exceeds" not in shell(delayed))
+
+
 def test_a_refused_queue_leaves_nothing_behind(shell):
     shell("ottla topic create dead.plain")
     for options, reason in [

@@ -18,8 +18,8 @@ pub const GROUP: &str = "ottla-group";
 /// The headers that a topic has enabled.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct DeliveryRules {
-    /// With 0, the headers for delays are ordinary ones.
-    pub max_delay_ms: i64,
+    /// With `None`, the headers for delays are ordinary ones.
+    pub max_delay_ms: Option<i64>,
     /// A record must be due before retention can delete it.
     pub retention_ms: i64,
     pub has_ttl: bool,
@@ -55,7 +55,7 @@ impl DeliveryRules {
         max_decompressed_bytes: usize,
         now: TimestampMs,
     ) -> Result<(), ProduceError> {
-        if self.max_delay_ms == 0 && !self.has_ttl {
+        if self.max_delay_ms.is_none() && !self.has_ttl {
             return Ok(());
         }
         for (index, record) in (0..).zip(batch.records(max_decompressed_bytes)?.refs()) {
@@ -74,16 +74,13 @@ impl DeliveryRules {
         if self.has_ttl {
             milliseconds(record, TTL)?;
         }
-        if self.max_delay_ms == 0 {
-            return Ok(());
-        }
+        let Some(max) = self.max_delay_ms else { return Ok(()) };
         // A time in another unit would be long past, and its job would run at once.
         if let Some(at) = number(record, DELIVER_AT)? {
             unix_time::require_milliseconds(at)
                 .map_err(|reason| format!("The header {DELIVER_AT} {reason}."))?;
         }
-        let (max, timestamp) =
-            (self.max_delay_ms, Some(record.timestamp(header)).filter(|it| *it >= 0).unwrap_or(now));
+        let timestamp = Some(record.timestamp(header)).filter(|it| *it >= 0).unwrap_or(now);
         if let Some(delay) = deliver_at(record, now)?.map(|at| at - now).filter(|delay| *delay > max) {
             return Err(format!(
                 "The delay of {delay} ms exceeds ottla.delivery.max.delay.ms, which is {max}."

@@ -31,6 +31,8 @@ pub struct TopicSettings {
     pub throttled_leaders: ThrottledReplicas,
     pub throttled_followers: ThrottledReplicas,
     pub delivery: DeliveryRules,
+    /// Somebody has set `ottla.delivery.max.delay.ms`, possibly to 0.
+    has_chosen_delays: bool,
     pub holds: TopicHolds,
     /// A template whose `now` and `max_decompressed_bytes` are set for each request.
     rules: ProduceRules,
@@ -113,6 +115,7 @@ impl TopicSettings {
         let throttled = |key| ThrottledReplicas::parse(&settings.get::<String>(key));
         Self {
             delivery: delivery_rules(&settings, &log),
+            has_chosen_delays: settings.is_explicit("ottla.delivery.max.delay.ms"),
             holds: TopicHolds::default(),
             local_retention: local_retention(&settings, &log),
             uploads: !settings.get::<bool>(topic_key!("remote.log.copy.disable")),
@@ -136,6 +139,11 @@ impl TopicSettings {
         if self.keeps_unfinished() {
             // A delayed record outlasts the retention.
             self.delivery.retention_ms = i64::MAX;
+        }
+        let has_jobs = declared.into_iter().flatten().any(|hold| matches!(hold, Hold::Jobs(_)));
+        if has_jobs && !self.has_chosen_delays {
+            // A delayed job is refused, because the queue would run it at once.
+            self.delivery.max_delay_ms = Some(0);
         }
         self
     }
@@ -178,7 +186,7 @@ fn local_retention(settings: &Resolver<'_>, log: &LogConfig) -> LocalRetention {
 
 fn delivery_rules(settings: &Resolver<'_>, log: &LogConfig) -> DeliveryRules {
     DeliveryRules {
-        max_delay_ms: settings.get(topic_key!("ottla.delivery.max.delay.ms")),
+        max_delay_ms: Some(settings.get(topic_key!("ottla.delivery.max.delay.ms"))).filter(|max| *max > 0),
         retention_ms: if log.delete && log.retention_ms >= 0 { log.retention_ms } else { i64::MAX },
         has_ttl: settings.get(topic_key!("ottla.delivery.ttl.enable")),
     }
