@@ -62,12 +62,6 @@ impl Jwks {
         let keys = config.token_file.as_deref().map(read_token).transpose().and(keys).map_err(|error| {
             io::Error::other(format!("sasl.oauthbearer.jwks.endpoint.url of listener {listener}: {error}"))
         })?;
-        if config.rules.issuer.is_none() {
-            tracing::warn!(
-                listener,
-                "sasl.oauthbearer.expected.issuer is not set, so the issuer is not checked"
-            );
-        }
         Ok(Arc::new(Self {
             listener: listener.to_owned(),
             config,

@@ -18,6 +18,7 @@ use super::settings::RawSettings;
 use super::{JavaOptions, JwksProxy, jwks_proxy};
 
 const URL: &str = "sasl.oauthbearer.jwks.endpoint.url";
+const ISSUER: &str = "sasl.oauthbearer.expected.issuer";
 /// The options of the login module, and the system properties that Java takes if it has none of them.
 const JAVA_TRUSTSTORE: [(&str, &str); 3] = [
     ("ssl.truststore.location", "javax.net.ssl.trustStore"),
@@ -69,7 +70,7 @@ impl OAuthConfig {
                 "the options oauth.* and unsecuredValidator* would not be enforced; use sasl.oauthbearer.*";
             return Err(settings.problem(JAAS, reason));
         }
-        let issuer: String = settings.get(broker_key!("sasl.oauthbearer.expected.issuer"));
+        let issuer: String = settings.get(broker_key!(ISSUER));
         let rules = ClaimRules {
             audiences: settings.get(broker_key!("sasl.oauthbearer.expected.audience")),
             issuer: Some(issuer).filter(|issuer| !issuer.is_empty()),
@@ -82,6 +83,11 @@ impl OAuthConfig {
             let reason = "must be set, or else tokens issued for other services would be accepted; \
                           ottla.oauthbearer.any.audience=true allows that";
             return Err(settings.problem("sasl.oauthbearer.expected.audience", reason));
+        }
+        if settings.explicit_value(ISSUER).is_none() {
+            let reason = "must be set, because the tenants of a provider can share its keys; \
+                          an empty value accepts every issuer";
+            return Err(settings.problem(ISSUER, reason));
         }
         // A pause of zero would turn the refresh into a busy loop.
         let pause = |key| settings.get::<Duration>(key).max(Duration::from_millis(10));

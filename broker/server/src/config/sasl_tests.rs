@@ -7,6 +7,8 @@ const SCRAM_LOGIN: &str = "sasl.jaas.config=org.apache.kafka.common.security.scr
                            username=broker password=hunter2;";
 const CLUSTER: &str = "controller.quorum.voters=1@a:1,2@b:1";
 const OAUTH: &str = "sasl.enabled.mechanisms=OAUTHBEARER";
+const JWKS: &str = "sasl.oauthbearer.jwks.endpoint.url=https://idp/jwks";
+const AUDIENCE: &str = "sasl.oauthbearer.expected.audience=kafka";
 
 fn load(flags: &[&str]) -> Result<BrokerConfig, String> {
     let common = ["listeners=SASL_PLAINTEXT://127.0.0.1:1", "sasl.enabled.mechanisms=PLAIN,SCRAM-SHA-512"];
@@ -40,6 +42,12 @@ fn a_login_is_accepted_only_for_the_inter_broker_mechanism() {
 }
 
 #[test]
+fn an_empty_issuer_accepts_every_issuer() {
+    let sasl = load(&[OAUTH, JWKS, AUDIENCE, "sasl.oauthbearer.expected.issuer="]).unwrap().sasl;
+    assert_eq!(sasl.listeners["SASL_PLAINTEXT"].oauth.as_ref().unwrap().rules.issuer, None);
+}
+
+#[test]
 fn settings_that_cannot_be_honoured_stop_the_start() {
     for (flags, reason) in [
         (&["sasl.enabled.mechanisms=PLAIN,GSSAPI"][..], "GSSAPI (Kerberos) is not supported"),
@@ -55,7 +63,8 @@ fn settings_that_cannot_be_honoured_stop_the_start() {
         (&[CLUSTER, SCRAM_LOGIN, "sasl.mechanism.inter.broker.protocol=PLAIN"], "needs a username"),
         (&[OAUTH], "unsigned tokens are not supported"),
         (&[OAUTH, "sasl.oauthbearer.jwks.endpoint.url=http://idp/jwks"], "only for localhost"),
-        (&[OAUTH, "sasl.oauthbearer.jwks.endpoint.url=https://idp/jwks"], "ottla.oauthbearer.any.audience"),
+        (&[OAUTH, JWKS], "ottla.oauthbearer.any.audience"),
+        (&[OAUTH, JWKS, AUDIENCE], "sasl.oauthbearer.expected.issuer"),
     ] {
         let error = load(flags).unwrap_err();
         assert!(error.contains(reason) && !error.contains("hunter2"), "{flags:?}: {error}");
