@@ -15,10 +15,9 @@ from pathlib import Path
 from typing import Any
 
 ROOT = Path(__file__).resolve().parents[2]
-sys.path.insert(0, str(ROOT / "tests/compatibility/surface"))
 sys.dont_write_bytecode = True
 
-from extractors import block_yaml  # noqa: E402
+import block_yaml  # noqa: E402
 
 MARKER = "<!-- docs/reference/generate.py writes the rest of this page. -->\n"
 # The heading of the settings that do not take effect, for each `effect` of `ottla config keys`.

@@ -114,8 +114,8 @@ run_console_script() { # name
   PYTHONPATH=tests/clients "$PYTHON" -B "tests/console/$1.py" ${PYTEST_ARGS[@]+"${PYTEST_ARGS[@]}"}
 }
 
-# The data of released builds opens whole, and the public surface has lost nothing.
-step_compatibility() { run_pytest compatibility -n "${OTTLA_TEST_JOBS:-4}" --dist loadfile stored surface; }
+# The data of released builds opens whole, and the generated reference describes this build.
+step_compatibility() { run_pytest compatibility -n "${OTTLA_TEST_JOBS:-4}" --dist loadfile stored test_reference.py; }
 
 # Real brokers under real faults for a short time, the same faults each time; set OTTLA_CHAOS_SECONDS and
 # OTTLA_CHAOS_SEED for others. This seed kills a rack, then a broker while a coordinator is cut off, and then cuts

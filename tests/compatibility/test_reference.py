@@ -10,8 +10,8 @@ import pytest
 from harness.brokers import Ottla
 from harness.tools import complete
 
-ROOT = Path(__file__).resolve().parents[3]
-INPUTS = ["broker/protocol/src", "charts/ottla", "crds", "docs/reference", "tests/compatibility/surface/extractors"]
+ROOT = Path(__file__).resolve().parents[2]
+INPUTS = ["broker/protocol/src", "charts/ottla", "crds", "docs/reference"]
 
 
 def check(root):
@@ -48,6 +48,5 @@ def test_a_broker_advertises_the_listed_versions():
 
 def test_the_index_links_to_every_page():
     docs = ROOT / "docs"
-    current = [page for page in docs.rglob("*.md") if not page.read_text().startswith("# This page has moved\n")]
-    pages = {str(page.relative_to(docs)) for page in current if page.parent.name != "decisions"}
+    pages = {str(page.relative_to(docs)) for page in docs.rglob("*.md") if page.parent.name != "decisions"}
     assert pages - set(re.findall(r"\]\(([^)#]+)", (docs / "README.md").read_text())) == {"README.md"}
