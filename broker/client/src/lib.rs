@@ -1,4 +1,5 @@
-//! The Kafka client used by Ottla's CLI, its operator and inter-broker traffic.
+//! The Kafka client used by Ottla's CLI, its operator and inter-broker traffic. It is internal to Ottla, and can
+//! change with any release.
 //!
 //! [`Connection`] is one pipelined connection. [`Client`] caches cluster metadata and keeps a connection per
 //! broker. [`Admin`], [`Producer`], [`Consumer`] and [`ShareConsumer`] build on it. Every wait has a timeout
@@ -8,7 +9,6 @@ mod admin;
 mod client;
 mod connection;
 mod consumer;
-mod deprecated;
 mod error;
 pub mod mirror;
 mod options;
@@ -32,8 +32,6 @@ pub use admin::{Redrive, RedriveOptions, RedriveReport, ShareOffset};
 pub use client::{Client, Dialer};
 pub use connection::{Connection, ResponseSender};
 pub use consumer::{Consumer, ConsumerOptions, Fetched, FetchedRecord, Isolation, Start};
-#[allow(deprecated, reason = "the warning is for callers")]
-pub use deprecated::notice_silence;
 pub use error::{ApiError, ClientError};
 pub use options::{ClientOptions, DelayListener};
 pub use ottla_protocol::cluster_admin::activity;
@@ -42,13 +40,6 @@ pub use ottla_protocol::cluster_admin::{
     HiddenFindings, LateTransaction, MetadataState, NearLimit, PartitionCounts, PermitDecision,
     PermitRequest, QueueBacklog, Reason, ReasonKind, Reasons, RequestLimit, SLOW_FOLLOWER_MS,
     SingleReplicaPolicy,
-};
-pub use reader::Batches;
-pub use response_memory::{Reservation, ResponseMemory};
-// These former names are re-exports, because `use` cannot import variants through a type alias.
-#[doc(hidden)]
-pub use ottla_protocol::cluster_admin::{
-    PermitDecision as Permit, PermitRequest as AskPermit, SingleReplicaPolicy as SingleReplica,
 };
 pub use ottla_security::sasl::{Login, Mechanism, Password};
 pub use ottla_security::tls::{ClientTls, TlsSettings};
@@ -62,4 +53,6 @@ pub use ottla_types::tier;
 pub use ottla_types::tolerance;
 pub use partitioner::murmur2;
 pub use producer::{Acks, Delivered, Delivery, OutgoingRecord, Producer, ProducerOptions};
+pub use reader::Batches;
+pub use response_memory::{Reservation, ResponseMemory};
 pub use share_consumer::{AcknowledgeType, AcquiredRecord, ShareConsumer};

@@ -234,12 +234,6 @@ pub enum ReasonKind {
     Other,
 }
 
-impl ReasonKind {
-    #[deprecated(note = "renamed to `NoSpareReplica`")]
-    #[allow(non_upper_case_globals, reason = "it stands in for a variant")]
-    pub const Unsparable: Self = Self::NoSpareReplica;
-}
-
 /// The state of the cluster as of `metadata_offset`.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct ClusterStatus {
