@@ -1,8 +1,8 @@
 //! Runs the broker's authorizer on a copy of the cluster's ACLs, to explain its decisions.
 
 use ottla_client::{Admin, ClientError, ConfigResource, ResourceKind};
-use ottla_core::authorizer::{Authorizer, Requester, Rule};
-use ottla_core::metadata::{Acls, feature};
+use ottla_metadata::authorizer::{Authorizer, Requester, Rule};
+use ottla_metadata::{Acls, feature};
 use ottla_types::ErrorCode;
 use ottla_types::acl::{Acl, AclFilter, Operation, Resource};
 use ottla_types::security::Principal;

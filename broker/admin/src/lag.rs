@@ -2,11 +2,11 @@
 
 use ottla_client::activity::GroupProgress;
 use ottla_client::{Admin, ApiError, ClientError, GroupDescription, Isolation, OffsetSpec, ShareOffset};
-use ottla_core::diagnostics::{Remainder, Unread};
+use ottla_metadata::diagnostics::{Remainder, Unread};
 use ottla_types::{ErrorCode, TopicPartition};
 use std::collections::{BTreeMap, BTreeSet};
 
-pub use ottla_core::diagnostics::{PartitionLag, TotalLag};
+pub use ottla_metadata::diagnostics::{PartitionLag, TotalLag};
 
 /// A partition that a group reads, or in which it has an offset.
 #[derive(Debug)]

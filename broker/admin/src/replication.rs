@@ -4,7 +4,7 @@ use ottla_client::{Admin, PartitionDescription, TopicDescription};
 use std::collections::BTreeMap;
 use std::time::Duration;
 
-pub use ottla_core::diagnostics::{PartitionHealth, Replication};
+pub use ottla_metadata::diagnostics::{PartitionHealth, Replication};
 
 /// Listing topics must not wait for a controller.
 const TIMEOUT: Duration = Duration::from_secs(2);

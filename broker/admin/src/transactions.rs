@@ -2,7 +2,7 @@
 
 use crate::text::shell_word;
 use ottla_client::{Admin, BrokerReport, ClientError, OpenTransaction, ProducerState};
-use ottla_core::diagnostics::quote;
+use ottla_metadata::diagnostics::quote;
 use ottla_types::TopicPartition;
 
 pub const OPEN_STATES: [&str; 3] = ["Ongoing", "PrepareCommit", "PrepareAbort"];

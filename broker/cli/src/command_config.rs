@@ -2,9 +2,9 @@
 
 use anyhow::{Context, anyhow, bail};
 use ottla_client::{ClientOptions, ClientTls, Login, Mechanism, Password, TlsSettings};
+use ottla_node::config::{JaasFile, JavaOptions, Providers, Sources, parse_properties, read_text};
 use ottla_security::sasl::jaas::JaasConfig;
 use ottla_security::sasl::oauth;
-use ottla_server::config::{JaasFile, JavaOptions, Providers, Sources, parse_properties, read_text};
 use ottla_types::security::SecurityProtocol;
 use ottla_types::settings::broker;
 use std::collections::BTreeMap;

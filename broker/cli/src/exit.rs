@@ -3,7 +3,7 @@
 use crate::output::note;
 use ottla_admin::change::ChangeError;
 use ottla_client::ClientError;
-use ottla_server::process::signals::StopSignals;
+use ottla_node::process::signals::StopSignals;
 use std::process::ExitCode;
 
 const FAILED: u8 = 1;

@@ -13,7 +13,7 @@ mod schemas;
 
 use clap::{CommandFactory, Parser, Subcommand};
 use ottla_admin::{escape, time};
-use ottla_server::process::signals::{StopSignals, remember_early_signals};
+use ottla_node::process::signals::{StopSignals, remember_early_signals};
 use std::process::ExitCode;
 
 const EXAMPLES: &str = "\

@@ -38,7 +38,7 @@ impl App {
     /// Opens a client with connections of its own.
     pub async fn connect(&self, who: &Identity, request_timeout: Duration) -> Result<Admin> {
         let options = ClientOptions {
-            client_id: ottla_server::console::CLIENT_ID.to_owned(),
+            client_id: ottla_access::gateway::CLIENT_ID.to_owned(),
             connect_timeout: Duration::from_secs(3),
             request_timeout,
             retry_timeout: request_timeout / 2,

@@ -1,8 +1,8 @@
 //! The reasons why a page or a search may lack something.
 
+use ottla_access::gateway::Gateway;
 use ottla_admin::text;
 use ottla_client::ClientError;
-use ottla_server::console::Gateway;
 use std::cell::RefCell;
 use std::collections::BTreeMap;
 

@@ -25,7 +25,7 @@ mod schemas;
 mod view;
 mod visit;
 
-use ottla_server::console::Gateway;
+use ottla_access::gateway::Gateway;
 use std::rc::Rc;
 use std::sync::Arc;
 use tokio::sync::{Mutex, Semaphore};

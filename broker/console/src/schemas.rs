@@ -1,10 +1,10 @@
 //! The console's registry and schema files. Only the broker's settings can name them.
 
+use ottla_access::gateway::Gateway;
 use ottla_decode::{Formats, Side};
 use ottla_schemas::files::Choice;
 use ottla_schemas::worker::Worker;
 use ottla_schemas::{Access, Encoded, Reading, Registry, Result, Target};
-use ottla_server::console::Gateway;
 use std::sync::Arc;
 use std::time::Duration;
 

@@ -7,10 +7,10 @@
 #![no_main]
 
 use libfuzzer_sys::fuzz_target;
-use ottla_core::group::records::{Decoded, Record};
-use ottla_core::group::{RequestContext, GroupSettings, Timestamps, NoTopics, Shard, consumer_protocol};
-use ottla_core::transaction::{self, Config, Sequence};
-use ottla_types::{LeaderEpoch, ProducerId};
+use ottla_groups_core::records::{Decoded, Record};
+use ottla_groups_core::{GroupSettings, NoTopics, RequestContext, Shard, consumer_protocol};
+use ottla_transactions_core::{Config, Sequence};
+use ottla_types::{LeaderEpoch, ProducerId, Timestamps};
 
 const TOMBSTONE: u16 = u16::MAX;
 
@@ -24,12 +24,14 @@ fuzz_target!(|data: &[u8]| {
     while let &[key_low, key_high, value_low, value_high, ref more @ ..] = rest {
         let (key, more) = take(more, u16::from_le_bytes([key_low, key_high]));
         let length = u16::from_le_bytes([value_low, value_high]);
-        let (value, more) = if length == TOMBSTONE { (None, more) } else { 
+        let (value, more) = if length == TOMBSTONE {
+            (None, more)
+        } else {
             let (value, more) = take(more, length);
             (Some(value), more)
         };
         rest = more;
-        transactions.extend(transaction::Record::decode(key, value).ok().flatten());
+        transactions.extend(ottla_transactions_core::Record::decode(key, value).ok().flatten());
         let Ok(Decoded::Known(record)) = Record::decode(key, value) else { continue };
         let (key, value) = record.encode();
         let again = Record::decode(&key, value.as_deref());
@@ -53,9 +55,9 @@ fuzz_target!(|data: &[u8]| {
 });
 
 /// Every transaction that a coordinator can load must end once its timeout has passed.
-fn end_transactions(records: Vec<transaction::Record>, at: Timestamps) {
+fn end_transactions(records: Vec<ottla_transactions_core::Record>, at: Timestamps) {
     let quota = std::sync::Arc::default();
-    let mut shard = transaction::Shard::<()>::new(Config::default(), LeaderEpoch(1), quota);
+    let mut shard = ottla_transactions_core::Shard::<()>::new(Config::default(), LeaderEpoch(1), quota);
     records.into_iter().for_each(|record| shard.replay(record, at));
     shard.loaded(at);
     let at = Timestamps { now_ms: at.now_ms + (1 << 32), ..at };

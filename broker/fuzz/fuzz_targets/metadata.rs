@@ -4,9 +4,9 @@
 
 use bytes::Bytes;
 use libfuzzer_sys::fuzz_target;
-use ottla_core::controller::{Controller, Request, ControllerConfig};
-use ottla_core::metadata::{self, Image, ImageDelta, NodeId};
-use ottla_core::quorum::{QuorumConfig, Effect, Quorum, Recovered};
+use ottla_controller::{Controller, ControllerConfig, Request};
+use ottla_metadata::quorum::{Effect, Quorum, QuorumConfig, Recovered};
+use ottla_metadata::{Image, ImageDelta, NodeId};
 use ottla_types::{BrokerId, DirectoryId, Uuid};
 
 fuzz_target!(|data: &[u8]| {
@@ -20,8 +20,8 @@ fuzz_target!(|data: &[u8]| {
 });
 
 fn entry(bytes: &[u8]) {
-    let Ok(records) = metadata::decode(Bytes::copy_from_slice(bytes)) else { return };
-    assert_eq!(metadata::decode(metadata::encode(&records)).unwrap(), records);
+    let Ok(records) = ottla_metadata::decode(Bytes::copy_from_slice(bytes)) else { return };
+    assert_eq!(ottla_metadata::decode(ottla_metadata::encode(&records)).unwrap(), records);
     let mut image = Image::default();
     let _ = image.apply(&records, 1, &mut ImageDelta::default());
 }
@@ -64,7 +64,7 @@ fn request(bytes: &[u8]) {
     let Ok(request) = serde_json::from_slice::<Request>(bytes) else { return };
     let mut controller = Controller::new(Image::default(), 0, ControllerConfig::new(1));
     let records = controller.handle(0, request).records;
-    assert_eq!(metadata::decode(metadata::encode(&records)).unwrap(), records);
+    assert_eq!(ottla_metadata::decode(ottla_metadata::encode(&records)).unwrap(), records);
     // Any records that the controller generates must apply to its image.
     let mut image = Image::default();
     image.apply(&records, 1, &mut ImageDelta::default()).expect("the controller's records apply");

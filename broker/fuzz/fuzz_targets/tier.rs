@@ -5,11 +5,11 @@
 use bytes::Bytes;
 use futures::FutureExt;
 use libfuzzer_sys::fuzz_target;
-use ottla_tier::MemoryBucket;
-use ottla_tier::locate::Locator;
-use ottla_tier::manifest::{Entry, Manifest, PageCache, Pages};
-use ottla_tier::names::Folder;
-use ottla_tier::object::Footer;
+use ottla_bucket::MemoryBucket;
+use ottla_bucket::locate::Locator;
+use ottla_bucket::manifest::{Entry, Manifest, PageCache, Pages};
+use ottla_bucket::names::Folder;
+use ottla_bucket::object::Footer;
 use ottla_types::{Offset, TopicId, TopicIdPartition};
 use std::ops::Range;
 use std::sync::Arc;

@@ -20,7 +20,7 @@ use std::sync::{Arc, LazyLock};
 use std::time::{Duration, SystemTime};
 
 #[allow(dead_code)]
-#[path = "../../server/src/network/tls/session.rs"]
+#[path = "../../node/src/network/tls/session.rs"]
 mod session;
 
 const ALL: usize = 1 << 16;

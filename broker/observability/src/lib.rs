@@ -2,7 +2,6 @@
 
 pub mod build_info;
 pub mod http;
-pub mod log_targets;
 mod name_service;
 mod panics;
 mod process;

@@ -1,6 +1,6 @@
 //! A minimal broker binary for multi-process tests. Each argument is a `key=value` setting.
 
-use ottla_server::config::{BrokerConfig, Sources};
+use ottla_node::config::{BrokerConfig, Sources};
 
 fn main() -> Result<(), Box<dyn std::error::Error>> {
     ottla_observability::abort_on_panic();

@@ -7,7 +7,7 @@ use crate::system::now_ms;
 use async_trait::async_trait;
 use bytes::Bytes;
 use futures::{FutureExt, StreamExt, TryStreamExt, stream};
-use ottla_tier::{Bucket, BucketError, MemoryBucket, Pieces};
+use ottla_bucket::{Bucket, BucketError, MemoryBucket, Pieces};
 use ottla_types::BrokerId;
 use parking_lot::Mutex;
 use rand::seq::SliceRandom;

@@ -12,7 +12,7 @@ use crate::invariants::transactions::coordinator::Decisions;
 use crate::invariants::transactions::isolation::PartitionTransactions;
 use crate::records::{Record, RecordId};
 use crate::system::HostClock;
-use ottla_core::metadata::{Image, StaticSettings};
+use ottla_metadata::{Image, StaticSettings};
 use ottla_storage::LogHandle;
 use ottla_types::{BrokerEpoch, BrokerId, LeaderEpoch, Offset, PartitionEpoch, TopicIdPartition};
 use parking_lot::Mutex;

@@ -19,7 +19,7 @@ mod world;
 use bugs::{BUGS, MAX_SEEDS};
 use clap::builder::PossibleValuesParser;
 use clap::{Parser, ValueEnum};
-use ottla_server::config::LogFormat;
+use ottla_node::config::LogFormat;
 use ottla_server::observability::logging;
 use scenario::{Profile, Scenario};
 use std::collections::BTreeMap;
@@ -93,7 +93,7 @@ fn simulate(seed: u64, args: Args) -> ! {
         std::process::exit(1);
     }));
     if let Some(bug) = args.bug {
-        ottla_core::fail_point::ENABLED.get_or_init(|| bug);
+        ottla_types::fail_point::ENABLED.get_or_init(|| bug);
     }
     let levels = logging::init(LogFormat::Text, &args.log).unwrap_or_else(|error| panic!("{error}"));
     let mut scenario = Scenario::random(Profile::of(seed));

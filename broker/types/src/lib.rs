@@ -3,6 +3,7 @@
 //! This crate performs no I/O and reads no clock.
 
 pub mod acl;
+mod api_error;
 pub mod backoff;
 pub mod balance;
 mod error_code;
@@ -21,10 +22,12 @@ pub mod security;
 pub mod settings;
 pub mod share;
 pub mod tier;
+mod timestamps;
 pub mod tolerance;
 mod transaction;
 pub mod unix_time;
 
+pub use api_error::ApiError;
 pub use error_code::ErrorCode;
 pub use ids::{
     BrokerEpoch, BrokerId, DirectoryId, InvalidUuid, LeaderEpoch, PartitionEpoch, ProducerEpoch, ProducerId,
@@ -34,6 +37,7 @@ pub use internal_topics::{
     INTERNAL_TOPICS, OFFSETS_TOPIC, SHARE_STATE_TOPIC, TRANSACTIONS_TOPIC, is_internal_topic,
 };
 pub use permit::SingleReplicaPolicy;
+pub use timestamps::Timestamps;
 pub use transaction::{ProducerIdAndEpoch, TransactionVersion};
 pub use uuid::Uuid;
 

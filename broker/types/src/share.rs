@@ -143,3 +143,6 @@ impl QueueStatus {
         due_in_partitions.min(room)
     }
 }
+
+/// The start offset until the partition's leader has applied `share.auto.offset.reset`.
+pub const UNRESOLVED: crate::Offset = -1;

@@ -1,4 +1,4 @@
-//! Describes what the loss of a zone, a broker or a disk would stop. `ottla_core::tolerance` computes it.
+//! Describes what the loss of a zone, a broker or a disk would stop. `ottla_metadata::tolerance` computes it.
 //!
 //! The serde names are part of the ClusterAdmin API, and of the output of `ottla cluster health`.
 

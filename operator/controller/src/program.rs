@@ -4,7 +4,7 @@ use crate::api_client;
 use crate::args::{Cli, Command, LogFormat};
 use crate::{release, run};
 use clap::{CommandFactory, FromArgMatches};
-use ottla_observability::{build_info, log_targets};
+use ottla_observability::build_info;
 use std::process::{ExitCode, Termination};
 use tracing_subscriber::EnvFilter;
 
@@ -21,7 +21,7 @@ fn run_arguments(commit: &'static str) -> anyhow::Result<()> {
     let stop = runtime.block_on(async { run::stop_signal() })?;
     let matches = Cli::command().version(build_info::init(commit)).get_matches();
     let Cli { command, args } = Cli::from_arg_matches(&matches).unwrap_or_else(|error| error.exit());
-    let filter = EnvFilter::try_new(log_targets::with_successors(&args.log_level))?;
+    let filter = EnvFilter::try_new(&args.log_level)?;
     let log = tracing_subscriber::fmt().with_env_filter(filter).with_writer(std::io::stderr);
     match args.log_format {
         LogFormat::Text => log.with_ansi(false).init(),

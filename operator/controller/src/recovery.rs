@@ -5,7 +5,7 @@
 //! it was accepted.
 
 use anyhow::{Context, ensure};
-use ottla_core::recovery::report::{Outcome, Report, Source};
+use ottla_metadata::recovery::report::{Outcome, Report, Source};
 use ottla_operator_core::cluster::VolumeReport;
 use ottla_operator_core::names;
 use ottla_operator_core::objects::RecoveryTask;

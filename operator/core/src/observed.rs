@@ -7,7 +7,7 @@ use crate::listeners::{InterBroker, RouteState};
 use crate::objects::{ClaimTemplate, ManagedMetadata, RecoveryTask};
 use crate::scheduling::Requirements;
 use k8s_openapi::jiff::Timestamp;
-use ottla_core::diagnostics::Replication;
+use ottla_metadata::diagnostics::Replication;
 use ottla_types::move_plan::MovePlanStatus;
 use ottla_types::tier::TierReport;
 use ottla_types::tolerance::{Tolerance, TopicRules};

@@ -3,7 +3,7 @@
 use super::{Findings, Problem, Subject, problem};
 use crate::text::shell_word;
 use ottla_client::{BrokerReport, QueueBacklog};
-use ottla_core::diagnostics::quote;
+use ottla_metadata::diagnostics::quote;
 use std::collections::BTreeMap;
 
 impl Findings {

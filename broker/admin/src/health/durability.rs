@@ -3,7 +3,7 @@
 use super::{Findings, Problem, Subject, problem};
 use ottla_client::BrokerReport;
 use ottla_client::tolerance::TopicRules;
-use ottla_core::diagnostics::Examples;
+use ottla_metadata::diagnostics::Examples;
 use std::collections::BTreeMap;
 
 /// Ends the summary of the finding about partitions that do not sync.

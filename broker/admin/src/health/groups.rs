@@ -3,7 +3,7 @@
 use super::{Findings, Problem, Subject, all_about, problem};
 use crate::text::{count, shell_word};
 use ottla_client::{AwaitedMember, BrokerReport, GroupReport};
-use ottla_core::diagnostics::{Examples, quote};
+use ottla_metadata::diagnostics::{Examples, quote};
 use std::collections::BTreeMap;
 
 const DEFAULT_MAX_LAG_SECONDS: u32 = 600;

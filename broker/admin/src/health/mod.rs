@@ -25,7 +25,7 @@ use std::time::{Duration, Instant};
 use tokio::task::JoinSet;
 
 pub use durability::POSSIBLE_LOSS;
-pub use ottla_core::tolerance::effects;
+pub use ottla_metadata::tolerance::effects;
 
 /// A broker that takes longer to respond is reported as a problem.
 pub const TIMEOUT: Duration = Duration::from_secs(5);
@@ -114,7 +114,7 @@ pub async fn check(admin: Admin, max_lag_seconds: Option<u32>) -> Result<Finding
     if let MetadataState::NoQuorum(reason) | MetadataState::Unconfirmed(reason) =
         admin.check_metadata().await?
     {
-        ottla_core::fail_point!("take-lost-quorum-for-healthy", return Ok(Findings::default()));
+        ottla_types::fail_point!("take-lost-quorum-for-healthy", return Ok(Findings::default()));
         return Ok(without_controller(&admin, reason).await.into());
     }
     let status = admin.cluster_status().await?;
@@ -141,7 +141,7 @@ pub async fn check(admin: Admin, max_lag_seconds: Option<u32>) -> Result<Finding
                 "finish the upgrade; until then, `ottla cluster health` checks them",
             )),
             Err(error) => {
-                ottla_core::fail_point!("take-silent-broker-for-healthy", continue);
+                ottla_types::fail_point!("take-silent-broker-for-healthy", continue);
                 problems.push(problem(
                     format!("broker {id} does not respond"),
                     error.to_string(),

@@ -4,9 +4,9 @@ use super::{Findings, Problem, problem};
 use crate::text::ids;
 use ottla_client::tolerance::{Tolerance, TopicRules};
 use ottla_client::{Admin, BrokerReport, BrokerStatus, ClientError, ClusterStatus};
-use ottla_core::diagnostics::{Examples, quote};
-use ottla_core::placement::{is_allowed, overloaded};
-use ottla_core::tolerance;
+use ottla_metadata::diagnostics::{Examples, quote};
+use ottla_metadata::placement::{is_allowed, overloaded};
+use ottla_metadata::tolerance;
 use std::collections::BTreeMap;
 
 const REBALANCE: &str = "`ottla cluster rebalance --execute`";

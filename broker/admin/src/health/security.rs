@@ -2,7 +2,7 @@
 
 use super::{Problem, problem};
 use ottla_client::{BrokerReport, ClusterStatus};
-use ottla_core::metadata::feature::{METADATA_VERSION, NETWORK_ACLS};
+use ottla_metadata::feature::{METADATA_VERSION, NETWORK_ACLS};
 use std::collections::BTreeMap;
 
 const CORRECT_STORE: &str =

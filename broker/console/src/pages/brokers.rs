@@ -12,6 +12,7 @@ use crate::view::{
 };
 use crate::visit::Visit;
 use maud::{Markup, html};
+use ottla_access::gateway::Listing;
 use ottla_admin::balance::effort;
 use ottla_admin::{text, time};
 use ottla_client::activity::Query;
@@ -20,7 +21,6 @@ use ottla_client::{Admin, BrokerReport};
 use ottla_client::{
     BrokerStatus, ClientError, ConfigResource, LogDir, PermitDecision, PermitRequest, ResourceKind,
 };
-use ottla_server::console::Listing;
 use ottla_types::ErrorCode;
 use std::collections::{BTreeMap, BTreeSet};
 

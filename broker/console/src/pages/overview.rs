@@ -11,10 +11,10 @@ use crate::view::{
 };
 use crate::visit::Visit;
 use maud::{Markup, html};
+use ottla_access::gateway::Listing;
 use ottla_admin::health::{self, Findings, Subject};
 use ottla_admin::text;
 use ottla_client::activity::{GroupActivity, Query};
-use ottla_server::console::Listing;
 use std::cmp::Reverse;
 
 const TOP_ROWS: usize = 5;

@@ -5,8 +5,8 @@
 use super::segments;
 use crate::error::{Error, Result};
 use crate::visit::Visit;
+use ottla_access::gateway::{Listing, PageMemory};
 use ottla_admin::text;
-use ottla_server::console::{Listing, PageMemory};
 use tokio::sync::MutexGuard;
 
 /// A page that takes less memory is built at once.

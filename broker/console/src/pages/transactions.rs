@@ -10,10 +10,10 @@ use crate::view::{Tone, badge, form, format, name, notice, table, topic_link};
 use crate::visit::{Done, Visit};
 use futures::future::join_all;
 use maud::{Markup, html};
+use ottla_access::gateway::Listing;
 use ottla_admin::time;
 use ottla_admin::transactions::{self, is_open};
 use ottla_client::{TransactionFilter, TransactionListing};
-use ottla_server::console::Listing;
 use ottla_types::TopicPartition;
 use std::collections::BTreeMap;
 

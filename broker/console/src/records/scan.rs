@@ -3,11 +3,11 @@
 //! The console holds one decompressed batch at a time. So a scan that has to wait ends, and the next one resumes it.
 
 use super::pace;
+use ottla_access::gateway::Gateway;
 use ottla_decode::{Decoder, Part, SchemaId, Side};
 use ottla_records::control::{self, ControlRecord, Marker};
 use ottla_records::{BatchError, BatchHeader, RecordBatch, RecordRef};
 use ottla_schemas::Reading;
-use ottla_server::console::Gateway;
 use std::ops::{ControlFlow, Range};
 use std::time::{Duration, Instant};
 

@@ -1,9 +1,9 @@
 //! Reads the present sizes of the topics that this broker leads, and the progress of a group that it coordinates.
 
 use super::Monitor;
-use crate::groups::positions::positions;
-use crate::replicas::{Partition, Topic};
+use ottla_groups::positions::positions;
 use ottla_protocol::cluster_admin::activity::{GroupProgress, TopicActivity};
+use ottla_replication::replicas::{Partition, Topic};
 use ottla_types::ErrorCode;
 use std::sync::Arc;
 

@@ -4,12 +4,12 @@
 //! limit. Groups with members come first, and abandoned ones last. A response counts what it lacks.
 
 use super::Monitor;
-use crate::groups::positions::{Position, least_positions, positions};
-use crate::process::blocking;
-use ottla_core::diagnostics::TotalLag;
-use ottla_core::group::coordinator::{GroupSummary, GroupType};
-use ottla_core::memory::{Charge, Use};
-use ottla_core::metadata::Image;
+use ottla_groups::positions::{Position, least_positions, positions};
+use ottla_groups_core::coordinator::{GroupSummary, GroupType};
+use ottla_metadata::Image;
+use ottla_metadata::diagnostics::TotalLag;
+use ottla_metadata::memory::{Charge, Use};
+use ottla_node::process::blocking;
 use ottla_protocol::cluster_admin::activity::{Activity, GroupActivity};
 use std::cmp::Reverse;
 use std::ops::Range;

@@ -5,13 +5,13 @@ pub mod groups;
 mod history;
 pub mod managed;
 
-use crate::groups::GroupCoordinator;
-use crate::groups::lag::LagMeter;
-use crate::metrics::{BucketCounts, Metrics, OTHER_TOPICS};
-use crate::queues::Queues;
 use history::{Busiest, History};
-use ottla_core::memory::Ledger;
+use ottla_groups::GroupCoordinator;
+use ottla_groups::lag::LagMeter;
+use ottla_metadata::memory::Ledger;
+use ottla_node::metrics::{BucketCounts, Metrics, OTHER_TOPICS};
 use ottla_protocol::cluster_admin::activity::{Activity, Period, merge};
+use ottla_queues::Queues;
 use parking_lot::Mutex;
 use std::collections::{BTreeMap, VecDeque};
 use std::sync::Arc;

@@ -5,13 +5,12 @@
 
 use super::row::Wait;
 use super::{Context, table};
-pub(super) use crate::config::ELEMENT_BYTES;
-use crate::config::MemoryBudget;
-use crate::network::Response;
-use crate::process::blocking;
-use crate::process::memory;
-use crate::process::permits::Permits;
 use bytes::Bytes;
+pub(super) use ottla_node::config::ELEMENT_BYTES;
+use ottla_node::config::MemoryBudget;
+use ottla_node::network::Response;
+use ottla_node::process::permits::Permits;
+use ottla_node::process::{blocking, memory};
 use ottla_protocol::count_elements;
 use parking_lot::Mutex;
 use std::future::poll_fn;

@@ -1,10 +1,10 @@
 //! ApiVersions (key 18): supported API versions and cluster features (KIP-35, KIP-511, KIP-584, KIP-1242).
 
 use super::Context;
-use crate::network::{Request, Response};
 use kafka_protocol::messages::api_versions_response::{FinalizedFeatureKey, SupportedFeatureKey};
 use kafka_protocol::messages::{ApiVersionsRequest, ApiVersionsResponse};
-use ottla_core::metadata::feature;
+use ottla_metadata::feature;
+use ottla_node::network::{Request, Response};
 use ottla_protocol::api_versions::IntendedBroker;
 use ottla_protocol::response::negotiate_api_versions;
 use ottla_protocol::{ApiKey, RequestBody, StrBytes, api_versions_response, decode_request};

@@ -1,10 +1,9 @@
 //! The authorization checks and audit lines that handlers use. Without an authorizer, every check passes.
 
 use super::Context;
-use crate::authorization::{Action, Caller, Intent};
-use ottla_core::controller::{Reply, Request};
-use ottla_core::diagnostics::Changes;
-use ottla_core::metadata::Image;
+use ottla_controller::{Changes, Reply, Request};
+use ottla_metadata::Image;
+use ottla_node::authorization::{Action, Caller, Intent};
 use ottla_types::acl::{Operation, Resource, ResourceType};
 use ottla_types::{ErrorCode, TopicId};
 

@@ -1,8 +1,8 @@
 //! What the requests of one connection share, so that none has to copy it or to count a reference to the broker.
 
 use super::services::Services;
-use crate::network::{ConnectionInfo, HandlerState, Request};
-use ottla_core::fetch_session::Standing;
+use ottla_node::network::{ConnectionInfo, HandlerState, Request};
+use ottla_replication_core::fetch_session::Standing;
 use ottla_runtime::Alarm;
 use parking_lot::Mutex;
 use std::net::SocketAddr;

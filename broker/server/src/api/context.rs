@@ -2,13 +2,13 @@
 
 use super::client::Client;
 use super::quotas::RequestQuotas;
-use crate::network::{Part, RepeatLimit, Request, Response, Retained};
-use crate::replicas::Partition;
-use ottla_core::diagnostics::quote;
-use ottla_core::fetch_session::{PartitionKey, TopicRef};
-use ottla_core::metadata::Image;
+use ottla_metadata::Image;
+use ottla_metadata::diagnostics::quote;
+use ottla_node::network::{Part, RepeatLimit, Request, Response, Retained};
 use ottla_protocol::list_response::{Entries, ListResponse};
 use ottla_protocol::{ApiKey, EncodeError, ResponseBody, encode_response};
+use ottla_replication::replicas::Partition;
+use ottla_replication_core::fetch_session::{PartitionKey, TopicRef};
 use ottla_types::{ErrorCode, TopicId};
 use std::sync::Arc;
 

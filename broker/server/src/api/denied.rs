@@ -3,8 +3,7 @@
 
 use super::errors::WithResult;
 use kafka_protocol::messages::*;
-use ottla_core::controller::ApiError;
-use ottla_types::ErrorCode;
+use ottla_types::{ApiError, ErrorCode};
 
 pub(super) const ERROR: ErrorCode = ErrorCode::ClusterAuthorizationFailed;
 

@@ -1,7 +1,7 @@
 //! Writes errors into responses.
 
-use ottla_core::controller::ApiError;
 use ottla_protocol::{ErrorFields, StrBytes};
+use ottla_types::ApiError;
 
 pub trait WithResult: ErrorFields + Sized {
     /// Sets the code and the message if `result` is an error.

@@ -1,30 +1,30 @@
-//! Handles Ottla's own inter-broker requests, whose client side is [`crate::rpc`].
+//! Handles Ottla's own inter-broker requests, whose client side is [`ottla_node::rpc`].
 //!
 //! These requests are accepted only on the inter-broker listener or, if they belong to the quorum, on its
 //! listener. They need the ClusterAction permission.
 
-use crate::authorization::{Action, Authorization, Caller, Intent};
 use crate::bootstrap::founding_state::FoundingState;
-use crate::console::peer;
-use crate::console::sessions::Sessions;
-use crate::coordinator::batcher::MAX_PARTITIONS;
-use crate::groups::lag;
-use crate::membership::registration::Registration;
-use crate::metadata::Metadata;
-use crate::mirror::{Mirrors, ReportRequest};
-use crate::network::{RepeatLimit, Request, Response, Retained};
-use crate::queues::{Queues, calls};
-use crate::replicas::Replicas;
-use crate::rpc::Peers;
-use crate::rpc::pieces::Assembler;
-use crate::rpc::progress::{MAX_PROBES, ProgressRequest};
-use crate::rpc::wire::{
+use bytes::Bytes;
+use ottla_access::gateway::peer;
+use ottla_access::gateway::sessions::Sessions;
+use ottla_coordinator::batcher::MAX_PARTITIONS;
+use ottla_groups::lag;
+use ottla_metadata::diagnostics::quote;
+use ottla_mirror::{Mirrors, ReportRequest};
+use ottla_node::authorization::{Action, Authorization, Caller, Intent};
+use ottla_node::metadata::Metadata;
+use ottla_node::network::{RepeatLimit, Request, Response, Retained};
+use ottla_node::rpc::Peers;
+use ottla_node::rpc::pieces::Assembler;
+use ottla_node::rpc::progress::{MAX_PROBES, ProgressRequest};
+use ottla_node::rpc::wire::{
     self, CallResult, ControllerCall, ForwardedRequest, ForwardedResponse, Handshake, HandshakeResponse,
     NotAuthorized, PollRequest,
 };
-use bytes::Bytes;
-use ottla_core::diagnostics::quote;
 use ottla_protocol::{ApiKey, RequestHeader, encode_raw_response};
+use ottla_queues::{Queues, calls};
+use ottla_replication::membership::registration::Registration;
+use ottla_replication::replicas::Replicas;
 use ottla_types::ErrorCode;
 use ottla_types::acl::{Operation, Resource};
 use parking_lot::Mutex;

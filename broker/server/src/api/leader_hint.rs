@@ -1,7 +1,7 @@
 //! The current leader that accompanies a leadership error, which saves the client a Metadata request (KIP-951).
 
 use super::Context;
-use ottla_core::metadata::Image;
+use ottla_metadata::Image;
 use ottla_protocol::StrBytes;
 use ottla_protocol::fetch_response::NodeEndpoint;
 use ottla_types::{BrokerId, ErrorCode, LeaderEpoch, TopicIdPartition};

@@ -5,10 +5,10 @@
 
 use super::Context;
 use super::row::IntoResponse;
-use crate::network::Response;
-use crate::process::{blocking, memory};
 use kafka_protocol::protocol::Encodable;
-use ottla_core::memory::{Charge, Claimant, Use};
+use ottla_metadata::memory::{Charge, Claimant, Use};
+use ottla_node::network::Response;
+use ottla_node::process::{blocking, memory};
 use ottla_protocol::ApiKey;
 use ottla_types::ErrorCode;
 use std::time::Duration;
@@ -55,10 +55,10 @@ pub(super) fn max_encoded_bytes(context: &Context) -> usize {
 }
 
 /// Builds and encodes a response that takes up to `bytes` meanwhile.
-pub(super) async fn sized(
+pub(super) async fn sized<Kind>(
     context: &Context,
     bytes: usize,
-    build: impl Future<Output: IntoResponse>,
+    build: impl Future<Output: IntoResponse<Kind>>,
 ) -> Response {
     let turn = take_turn(context, bytes).await;
     let mut build = std::pin::pin!(build);
@@ -73,7 +73,10 @@ pub(super) async fn sized(
 }
 
 /// Like [`sized`], for a request that may list all state of its kind.
-pub(super) async fn whole(context: &Context, build: impl Future<Output: IntoResponse>) -> Response {
+pub(super) async fn whole<Kind>(
+    context: &Context,
+    build: impl Future<Output: IntoResponse<Kind>>,
+) -> Response {
     let used = |of| context.broker.config.memory.ledger.used_bytes(of);
     let bytes = match context.key {
         ApiKey::ListGroups => Use::GROUPS.map(used).iter().sum::<usize>() / 4,

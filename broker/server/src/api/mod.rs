@@ -1,6 +1,6 @@
 //! Request dispatch, with one handler file per Kafka API.
 //!
-//! Handlers only translate between wire types and the broker's types. Decisions belong in `ottla_core` and
+//! Handlers only translate between wire types and the broker's types. Decisions belong in the pure crates and
 //! persistence in `ottla_storage`.
 //!
 //! A connection's requests run in arrival order only up to their first suspension, so a handler must append
@@ -41,9 +41,9 @@ use self::cluster::cluster_admin;
 use self::records::fetch::{self, FetchRequest};
 use self::records::produce;
 use crate::api::services::Services;
-use crate::config::ELEMENT_BYTES;
-use crate::network::{BoxFuture, HandlerState, Request, Response};
 use bytes::Bytes;
+use ottla_node::config::ELEMENT_BYTES;
+use ottla_node::network::{BoxFuture, HandlerState, Request, Response};
 use ottla_protocol::{ApiKey, DecodeError, RequestBody, api, decode_request};
 use ottla_types::ErrorCode;
 use std::pin::Pin;
@@ -123,7 +123,7 @@ async fn dispatch(context: Context, request: Request) -> Response {
     if key == ApiKey::Produce {
         context.charge_produce(body.len());
     }
-    if key != ApiKey::Produce && body.len() <= crate::network::OWN_BUFFER_BYTES {
+    if key != ApiKey::Produce && body.len() <= ottla_node::network::OWN_BUFFER_BYTES {
         // A request that waits would otherwise keep the whole buffer allocated.
         body = Bytes::copy_from_slice(&body);
     }

@@ -1,7 +1,7 @@
 //! Turns the rows of [`super::table`] into the dispatch.
 
 use super::Context;
-use crate::network::Response;
+use ottla_node::network::Response;
 use ottla_protocol::ResponseBody;
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -14,17 +14,22 @@ pub(super) enum Wait {
     LongPoll,
 }
 
-pub(super) trait IntoResponse {
+/// A handler returns a [`Response`] or a body. Both come from other crates, so only `Kind` tells the compiler that the
+/// two implementations do not overlap.
+pub(super) trait IntoResponse<Kind> {
     fn into_response(self, context: &Context) -> Response;
 }
 
-impl IntoResponse for Response {
+pub(super) enum Encoded {}
+pub(super) enum Body {}
+
+impl IntoResponse<Encoded> for Response {
     fn into_response(self, _: &Context) -> Response {
         self
     }
 }
 
-impl<T: ResponseBody> IntoResponse for T {
+impl<T: ResponseBody> IntoResponse<Body> for T {
     fn into_response(self, context: &Context) -> Response {
         context.reply(self)
     }

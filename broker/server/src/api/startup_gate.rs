@@ -7,12 +7,12 @@ use super::inter_broker::InterBrokerApi;
 use super::row::Wait;
 use super::services::Services;
 use super::table;
-use crate::authentication::{Authenticator, STARTUP_WAIT, Screened};
-use crate::config::BrokerConfig;
-use crate::network::{
+use crate::observability::http::Health;
+use ottla_access::authentication::{Authenticator, STARTUP_WAIT, Screened};
+use ottla_node::config::BrokerConfig;
+use ottla_node::network::{
     Acceptance, BoxFuture, ConnectionInfo, Handler, HandlerState, RepeatLimit, Request, Response,
 };
-use crate::observability::http::Health;
 use ottla_protocol::ApiKey;
 use std::net::IpAddr;
 use std::sync::Arc;

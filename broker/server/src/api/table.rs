@@ -16,8 +16,8 @@ use super::{
     acls::*, cluster::*, configs::*, groups::*, partitions::*, quotas::*, records::*, shares::*, topics::*,
     transactions::*, users::*,
 };
-use crate::network::Response;
 use kafka_protocol::messages as m;
+use ottla_node::network::Response;
 use ottla_protocol::{ApiKey, RequestBody};
 use ottla_types::acl::{Operation, Resource};
 

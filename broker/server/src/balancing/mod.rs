@@ -4,9 +4,9 @@ mod reporter;
 
 pub use reporter::LoadReporter;
 
-use crate::metadata::Metadata;
-use crate::metrics::{Exposition, Metrics};
-use ottla_core::controller::Reply;
+use ottla_controller::Reply;
+use ottla_node::metadata::Metadata;
+use ottla_node::metrics::{Exposition, Metrics};
 use ottla_types::balance::Status;
 use parking_lot::Mutex;
 use std::sync::Arc;

@@ -1,12 +1,12 @@
 //! Measures the replicas once in each interval, and those that are moving every few seconds.
 
-use crate::config::BrokerConfig;
-use crate::metadata::Metadata;
-use crate::process::blocking;
-use crate::process::clock::Clock;
-use crate::replicas::Replicas;
-use ottla_core::balance::{Call, Histories, Outcome, Report, Traffic, View, Volumes};
-use ottla_core::metadata::{Image, feature};
+use ottla_controller::balance::{Call, Histories, Outcome, Report, Traffic, View, Volumes};
+use ottla_metadata::{Image, feature};
+use ottla_node::config::BrokerConfig;
+use ottla_node::metadata::Metadata;
+use ottla_node::process::blocking;
+use ottla_node::process::clock::Clock;
+use ottla_replication::replicas::Replicas;
 use ottla_storage::LogDirs;
 use ottla_types::{ErrorCode, TopicIdPartition, broker_key};
 use std::sync::Arc;

@@ -13,10 +13,10 @@
 
 use super::founding_state::FoundingState;
 use super::founding_vote::{Vote, VoteFile};
-use crate::config::BrokerConfig;
-use crate::config::seeds::Seeds;
-use crate::rpc::wire::{Handshake, HandshakeResponse};
-use crate::rpc::{Peers, handshake};
+use ottla_node::config::BrokerConfig;
+use ottla_node::config::seeds::Seeds;
+use ottla_node::rpc::wire::{Handshake, HandshakeResponse};
+use ottla_node::rpc::{Peers, handshake};
 use ottla_storage::{DirsError, Disk, MetaProperties};
 use ottla_types::{BrokerId, Uuid, base64_uuid, random_uuid};
 use std::collections::BTreeSet;

@@ -1,9 +1,9 @@
 //! The errors with which a broker exits.
 
 use super::discovery::DiscoveryError;
-use crate::metadata::node::{DAMAGE_ADVICE, NodeError};
-use crate::network::BindError;
 use crate::observability::logging::LoggingError;
+use ottla_node::metadata::node::{DAMAGE_ADVICE, NodeError};
+use ottla_node::network::BindError;
 use ottla_storage::DirsError;
 use ottla_types::BrokerId;
 
@@ -11,7 +11,7 @@ use ottla_types::BrokerId;
 #[derive(Debug, thiserror::Error)]
 pub enum StartError {
     #[error(transparent)]
-    Config(#[from] crate::config::ConfigError),
+    Config(#[from] ottla_node::config::ConfigError),
     #[error(transparent)]
     Logging(#[from] LoggingError),
     #[error(transparent)]
@@ -25,11 +25,11 @@ pub enum StartError {
     #[error("the metadata log is damaged or incomplete: {0}. {DAMAGE_ADVICE}")]
     MetadataLost(String),
     #[error("the controller refused the registration: {0}")]
-    Registration(#[from] ottla_core::controller::ApiError),
+    Registration(#[from] ottla_types::ApiError),
     #[error("the log directory of the metadata log is offline: {0}")]
     DirectoryOffline(String),
     #[error("metadata log: {0}. {DAMAGE_ADVICE}")]
-    Quorum(#[from] ottla_core::quorum::StartError),
+    Quorum(#[from] ottla_metadata::quorum::StartError),
     #[error(
         "the metadata log {} belongs to another log directory of this broker. If it was moved by hand, move it \
          back. {DAMAGE_ADVICE}",

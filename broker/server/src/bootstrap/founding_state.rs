@@ -2,7 +2,7 @@
 //! an existing cluster that have called it.
 
 use super::founding_vote::{Vote, VoteFile};
-use crate::rpc::wire::Handshake;
+use ottla_node::rpc::wire::Handshake;
 use ottla_types::{BrokerId, Uuid};
 use parking_lot::Mutex;
 use std::time::{Duration, Instant};

@@ -4,27 +4,24 @@
 use super::error::StartError;
 use super::stored_log;
 use crate::bootstrap::discovery::BootstrapMode;
-use crate::config::BrokerConfig;
-use crate::fetcher::ReplicaFetcherManager;
-use crate::membership::identity::Identity;
-use crate::metadata::controller_config;
-use crate::metadata::log_report::LoadedLogs;
-use crate::metadata::node::{self, Node, NodeError};
-use crate::metadata::notes;
-use crate::metadata::publisher::{self, Publication, Publisher};
-use crate::metadata::recovery;
-use crate::metadata::{Metadata, QuorumLeader};
-use crate::metrics::Metrics;
 use crate::observability::diagnostics::unapplied;
-use crate::process::clock::Clock;
-use crate::replicas::apply::{ApplierTargets, ReplicaApplier};
-use crate::replicas::{Outbox, Replicas};
-use crate::rpc::Peers;
 use bytes::Bytes;
-use ottla_core::diagnostics::ClusterEvents;
-use ottla_core::metadata::{Image, ImageDelta, NodeId};
-use ottla_core::quorum::{self, Quorum, QuorumConfig, Recovered, SNAPSHOT_AFTER_BYTES};
-use ottla_core::recovery::{Generation, LogSummary};
+use ottla_metadata::diagnostics::ClusterEvents;
+use ottla_metadata::quorum::{self, Quorum, QuorumConfig, Recovered, SNAPSHOT_AFTER_BYTES};
+use ottla_metadata::recovery::{Generation, LogSummary};
+use ottla_metadata::{Image, ImageDelta, NodeId};
+use ottla_node::config::BrokerConfig;
+use ottla_node::metadata::log_report::LoadedLogs;
+use ottla_node::metadata::node::{self, Node, NodeError};
+use ottla_node::metadata::publisher::{self, Publication, Publisher};
+use ottla_node::metadata::{Metadata, QuorumLeader, controller_config, notes, recovery};
+use ottla_node::metrics::Metrics;
+use ottla_node::process::clock::Clock;
+use ottla_node::rpc::Peers;
+use ottla_replication::fetcher::ReplicaFetcherManager;
+use ottla_replication::membership::identity::Identity;
+use ottla_replication::replicas::apply::{ApplierTargets, ReplicaApplier};
+use ottla_replication::replicas::{Outbox, Replicas};
 use ottla_storage::MetadataLogError;
 use ottla_storage::{LogDir, LogDirs, MetadataLog};
 use ottla_types::{BrokerId, broker_key};
@@ -107,7 +104,7 @@ async fn load(parts: &NodeDependencies<'_>, me: NodeId, mode: &BootstrapMode) ->
         let dir = log_dir.path().join(ottla_storage::names::METADATA_DIR);
         StartError::Snapshot(format!("{} is unreadable: {error}", dir.display()))
     })?;
-    let stored = ottla_core::recovery::replay(&recovered).image;
+    let stored = ottla_metadata::recovery::replay(&recovered).image;
     let quorum_config = QuorumConfig { applied_before: log.applied_index(), ..quorum_config(config, me) };
     let tick_ms = quorum_config.tick_ms;
     let mut quorum = Quorum::start(quorum_config, recovered).map_err(|error| match error {
@@ -297,7 +294,7 @@ impl node::Transport for PeerTransport {
 }
 
 fn load_replicas(config: &BrokerConfig, clock: Clock, dirs: &LogDirs, image: &Image) {
-    use crate::replicas::topic_settings::TopicSettings;
+    use ottla_replication::replicas::topic_settings::TopicSettings;
     let threads = config.worker_threads * 2;
     let settings_of = |partition: &ottla_types::TopicPartition, _: Option<ottla_types::TopicId>| {
         TopicSettings::resolve(image, &partition.topic, config.node_id, config).log

@@ -4,7 +4,7 @@
 //! broker starts. The rack is cached in the first log directory, so that a restart does not depend on the
 //! operator. The file takes precedence, because a volume can follow its pod to another zone.
 
-use crate::config::BrokerConfig;
+use ottla_node::config::BrokerConfig;
 use ottla_storage::{Disk, Durability, replace_file, stored};
 use std::io;
 use std::path::{Path, PathBuf};
@@ -106,7 +106,7 @@ fn first_line(text: &str) -> Option<String> {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::config::Sources;
+    use ottla_node::config::Sources;
     use ottla_storage::FsDisk;
 
     fn config(dir: &Path, more: &[&str]) -> BrokerConfig {

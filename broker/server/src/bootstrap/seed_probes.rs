@@ -2,12 +2,12 @@
 //! keep empty seeds from founding another cluster.
 
 use super::discovery::{PROBE_INTERVAL, REJOIN_HANDSHAKE_TIMEOUT, handshake_timeout, record_addresses};
-use crate::config::seeds::Seeds;
-use crate::metadata::Metadata;
-use crate::network::RepeatLimit;
-use crate::rpc::wire::{Handshake, HandshakeResponse};
-use crate::rpc::{Peers, handshake};
-use ottla_core::recovery::{Generation, PeerLog, Verdict, judge};
+use ottla_metadata::recovery::{Generation, PeerLog, Verdict, judge};
+use ottla_node::config::seeds::Seeds;
+use ottla_node::metadata::Metadata;
+use ottla_node::network::RepeatLimit;
+use ottla_node::rpc::wire::{Handshake, HandshakeResponse};
+use ottla_node::rpc::{Peers, handshake};
 use ottla_runtime::beat;
 use ottla_types::BrokerId;
 use std::sync::Arc;

@@ -1,9 +1,9 @@
 //! Checks a configuration and the files that it names, without binding a port or writing a file.
 
-use crate::config::{BrokerConfig, ConfigError, ConfigErrors, RawSettings, Sources};
 use crate::observability::logging::Levels;
-use crate::process::Host;
-use crate::tls::Tls;
+use ottla_node::config::{BrokerConfig, ConfigError, ConfigErrors, RawSettings, Sources};
+use ottla_node::process::Host;
+use ottla_node::tls::Tls;
 use ottla_storage::{DirsError, FsDisk, MetaProperties, refuse_kafka_dirs};
 use std::path::PathBuf;
 
@@ -27,7 +27,7 @@ pub fn check(sources: &Sources) -> Checked {
             Levels::new(&config.log_level)
                 .map_err(|error| settings.problem("ottla.log.level", error.to_string())),
         );
-        errors.note(crate::authentication::check(config, clock));
+        errors.note(ottla_access::authentication::check(config, clock));
         errors.note(config.check_message_size(&FsDisk));
         errors.note(check_dirs(settings, &config.data_dirs()));
         for dir in config.data_dirs() {

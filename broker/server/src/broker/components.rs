@@ -3,40 +3,40 @@
 use crate::activity::Monitor;
 use crate::api::Admission;
 use crate::api::services::Services;
-use crate::authentication::Authenticator;
-use crate::authorization::Authorization;
 use crate::balancing::{self, LoadReporter};
-use crate::cleaner::Cleaner;
-use crate::config::{BrokerConfig, NodeRole};
-use crate::groups::lag::LagMeter;
-use crate::groups::{GroupCoordinator, GroupMetrics};
-use crate::membership::registration::Registration;
-use crate::metadata::Metadata;
-use crate::metrics::Metrics;
-use crate::mirror::{self, Mirrors};
-use crate::network::Connections;
 use crate::observability::diagnostics::Diagnostics;
 use crate::observability::diagnostics::quorum::QuorumMonitor;
 use crate::observability::health::BrokerHealth;
 use crate::observability::limits::Limits;
 use crate::observability::logging::Levels;
-use crate::process::Host;
-use crate::process::clock::Clock;
-use crate::queues::{self, Queues};
-use crate::quotas::ClientUsage;
-use crate::replicas::maintenance::{Inbox, Maintenance};
-use crate::replicas::move_dirs::DirMover;
-use crate::replicas::reporter::ReplicaReporter;
-use crate::replicas::scrub::Scrubber;
-use crate::replicas::topic_settings::is_cleanup_paused;
-use crate::replicas::{Outbox, Replicas};
-use crate::rpc::Peers;
-use crate::tier::{self, Tier};
-use crate::transactions::{Dependencies, MarkerWriter, StallWatch, TransactionCoordinator};
-use ottla_core::diagnostics::ClusterEvents;
-use ottla_core::fetch_session::{self, Cache};
+use ottla_access::authentication::Authenticator;
+use ottla_groups::lag::LagMeter;
+use ottla_groups::{GroupCoordinator, GroupMetrics};
+use ottla_metadata::diagnostics::ClusterEvents;
+use ottla_mirror::Mirrors;
+use ottla_node::authorization::Authorization;
+use ottla_node::config::{BrokerConfig, NodeRole};
+use ottla_node::metadata::Metadata;
+use ottla_node::metrics::Metrics;
+use ottla_node::network::Connections;
+use ottla_node::process::Host;
+use ottla_node::process::clock::Clock;
+use ottla_node::quotas::ClientUsage;
+use ottla_node::rpc::Peers;
+use ottla_queues::Queues;
+use ottla_replication::cleaner::Cleaner;
+use ottla_replication::membership::registration::Registration;
+use ottla_replication::replicas::maintenance::{Inbox, Maintenance};
+use ottla_replication::replicas::move_dirs::DirMover;
+use ottla_replication::replicas::reporter::ReplicaReporter;
+use ottla_replication::replicas::scrub::Scrubber;
+use ottla_replication::replicas::topic_settings::is_cleanup_paused;
+use ottla_replication::replicas::{Outbox, Replicas};
+use ottla_replication_core::fetch_session::{self, Cache};
 use ottla_runtime::pooled;
 use ottla_storage::LogDirs;
+use ottla_tiering::Tier;
+use ottla_transactions::{Dependencies, MarkerWriter, StallWatch, TransactionCoordinator};
 use ottla_types::broker_key;
 use parking_lot::Mutex;
 use std::sync::Arc;
@@ -76,9 +76,9 @@ impl Base {
         let bucket = match &host.bucket {
             Some(bucket) => bucket.clone(),
             // The store's thread inherits the long slices, so that a client's request can interrupt it.
-            None => Arc::new(ottla_runtime::with_long_slices(|| ottla_tier::store::Store::open(options))?),
+            None => Arc::new(ottla_runtime::with_long_slices(|| ottla_bucket::store::Store::open(options))?),
         };
-        let dependencies = tier::Dependencies {
+        let dependencies = ottla_tiering::Dependencies {
             config: config.clone(),
             clock: self.clock,
             metadata: self.metadata.clone(),
@@ -221,7 +221,7 @@ impl Base {
     }
 
     fn queues(&self, groups: Arc<GroupCoordinator>) -> Arc<Queues> {
-        let queues = Queues::new(queues::Dependencies {
+        let queues = Queues::new(ottla_queues::Dependencies {
             config: self.config.clone(),
             clock: self.clock,
             metadata: self.metadata.clone(),
@@ -239,7 +239,7 @@ impl Base {
         let LagMeter { clock, metadata, replicas, peers } = lag.clone();
         let (config, registration, fetchers) =
             (self.config.clone(), self.registration.clone(), Arc::default());
-        let mirrors = Mirrors::new(mirror::Dependencies {
+        let mirrors = Mirrors::new(ottla_mirror::Dependencies {
             config,
             clock,
             metadata,

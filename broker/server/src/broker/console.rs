@@ -1,10 +1,10 @@
 //! Binds the console's port, and hands it over together with a gateway to the broker.
 
 use super::Broker;
-use crate::config::{ConsoleConfig, Endpoint};
-use crate::console::{Gateway, Start};
-use crate::network::delegation::{CONSOLE, LocalConnector};
-use crate::network::{BindError, BoundListener};
+use ottla_access::gateway::{Gateway, Start};
+use ottla_node::config::{ConsoleConfig, Endpoint};
+use ottla_node::network::delegation::{CONSOLE, LocalConnector};
+use ottla_node::network::{BindError, BoundListener};
 use std::sync::Arc;
 
 /// The number of ports that are tried, beginning with the default one.

@@ -1,7 +1,7 @@
 //! Follows the limits of the container, which change when a pod is resized in place, and returns freed memory to it.
 
-use crate::config::{BrokerConfig, default_threads, memory_limit_bytes};
-use crate::process::memory;
+use ottla_node::config::{BrokerConfig, default_threads, memory_limit_bytes};
+use ottla_node::process::memory;
 use ottla_runtime::Pool;
 use ottla_types::broker_key;
 use std::sync::Arc;

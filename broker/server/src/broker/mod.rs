@@ -17,39 +17,38 @@ pub use check::{Checked, check, check_dirs};
 use crate::api::inter_broker::InterBrokerApi;
 use crate::api::services::Services;
 use crate::api::startup_gate::StartupGate;
-use crate::authentication::{Authenticator, bootstrap_users};
-use crate::authorization::Authorization;
 use crate::bootstrap::discovery::{self, BootstrapMode};
 use crate::bootstrap::error::StartError;
 use crate::bootstrap::founding_state::FoundingState;
 use crate::bootstrap::seed_probes;
 use crate::bootstrap::{quorum, rack};
-use crate::config::{BrokerConfig, NodeRole, Origin};
-use crate::console::Start;
-use crate::disk::{DirActivities, WatchedDisk};
-use crate::fetcher::{self, ReplicaFetcherManager};
-use crate::membership::identity::Identity;
-use crate::membership::introductions;
-use crate::membership::lifecycle::Lifecycle;
-use crate::membership::poller::Poller;
-use crate::membership::registration::Registration;
-use crate::metrics::{Metrics, MetricsOptions};
-use crate::network::delegation::LocalConnector;
-use crate::network::{BindError, BoundListener, NetConfig, Server};
 use crate::observability::http::{HttpServer, HttpState};
 use crate::observability::logging::{self, Banner, Levels};
-use crate::process::signals::StopSignals;
-use crate::process::{Host, file_modes, memory};
-use crate::replicas::Replicas;
-use crate::replicas::maintenance;
-use crate::rpc::Peers;
-use crate::tls::Tls;
 use components::{Background, Base};
-use ottla_core::fail_point;
-use ottla_core::metadata::NodeId;
+use ottla_access::authentication::{Authenticator, bootstrap_users};
+use ottla_access::gateway::Start;
+use ottla_metadata::NodeId;
+use ottla_node::authorization::Authorization;
+use ottla_node::config::{BrokerConfig, NodeRole, Origin};
+use ottla_node::disk::{DirActivities, WatchedDisk};
+use ottla_node::metrics::{Metrics, MetricsOptions};
+use ottla_node::network::delegation::LocalConnector;
+use ottla_node::network::{BindError, BoundListener, NetConfig, Server};
+use ottla_node::process::signals::StopSignals;
+use ottla_node::process::{Host, file_modes, memory};
+use ottla_node::rpc::Peers;
+use ottla_node::tls::Tls;
+use ottla_replication::fetcher::{self, ReplicaFetcherManager};
+use ottla_replication::membership::identity::Identity;
+use ottla_replication::membership::introductions;
+use ottla_replication::membership::lifecycle::Lifecycle;
+use ottla_replication::membership::poller::Poller;
+use ottla_replication::membership::registration::Registration;
+use ottla_replication::replicas::{Replicas, maintenance};
 use ottla_runtime::Pool;
 use ottla_runtime::pooled;
 use ottla_storage::{DirsError, DirsOptions, Disk, LogDirs, find_metadata_dir};
+use ottla_types::fail_point;
 use std::io::Write;
 use std::path::PathBuf;
 use std::sync::Arc;
@@ -64,11 +63,11 @@ const TASK_END_TIMEOUT: Duration = Duration::from_secs(5);
 pub fn run(mut config: BrokerConfig, start_console: Option<Start>) -> Result<(), StartError> {
     memory::tune_allocator(config.worker_threads);
     let levels = logging::init_with_audit(config.log_format, &config.log_level, &config.audit)?;
-    match crate::network::raise_descriptor_limit() {
+    match ottla_node::network::raise_descriptor_limit() {
         Ok(limit) => {
             config.descriptor_limit = Some(limit);
             config.net.max_connections =
-                config.net.max_connections.min(crate::network::connections_within(limit))
+                config.net.max_connections.min(ottla_node::network::connections_within(limit))
         }
         Err(error) => tracing::warn!(%error, "cannot raise the open file limit; check ulimit -n"),
     }
@@ -224,7 +223,7 @@ impl Broker {
             error = node.failure.wait() => return Err(error),
         }
         bootstrap_users::create(&services.config.sasl.bootstrap_users, &services.metadata).await;
-        crate::authorization::warn_of_idle_acls(services.metadata.image().acls());
+        ottla_node::authorization::warn_of_idle_acls(services.metadata.image().acls());
         gate.open(services.clone(), health);
         services.dir_mover.resume();
         Ok(Self { services, lifecycle, peers: base.peers, fetchers, background, node, server, http })

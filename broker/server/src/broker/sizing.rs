@@ -1,9 +1,9 @@
 //! Keeps the broker's buffers and caches at the sizes that its memory and its descriptors allow at present.
 
 use crate::api::services::Services;
-use crate::config::BrokerConfig;
-use crate::network::idle_files_within;
-use ottla_core::memory::{Claimant, Use};
+use ottla_metadata::memory::{Claimant, Use};
+use ottla_node::config::BrokerConfig;
+use ottla_node::network::idle_files_within;
 use std::sync::Arc;
 use std::sync::atomic::Ordering::Relaxed;
 use std::time::Duration;
@@ -29,7 +29,7 @@ pub(super) fn file_descriptors(config: &BrokerConfig, connections: usize) -> usi
         .min(config.memory.limit_bytes() / LIMIT_BYTES_PER_DESCRIPTOR)
 }
 
-/// Runs until the task is aborted. `resize_network` comes from [`crate::network::Server::resizer`].
+/// Runs until the task is aborted. `resize_network` comes from [`ottla_node::network::Server::resizer`].
 pub(super) async fn run(broker: Arc<Services>, resize_network: impl Fn(usize, usize)) {
     let config = &broker.config;
     let memory = &config.memory;

@@ -1,19 +1,18 @@
 //! Samples the broker's state for the readiness probe and for metrics.
 
-use crate::config::BrokerConfig;
-use crate::membership::registration::Registration;
-use crate::metadata::Metadata;
-use crate::metrics::{
-    ClusterSample, ControllerSample, DirSample, LeaderSample, PartitionSample, PartitionSource,
-};
 use crate::observability::diagnostics::Diagnostics;
 use crate::observability::http::Health;
-use crate::process::clock::Clock;
-use crate::replicas::Replicas;
-use crate::replicas::Role;
-use ottla_core::diagnostics::{PartitionHealth, Replication};
-use ottla_core::metadata::Image;
-use ottla_core::tolerance::{self, Layout};
+use ottla_metadata::Image;
+use ottla_metadata::diagnostics::{PartitionHealth, Replication};
+use ottla_metadata::tolerance::{self, Layout};
+use ottla_node::config::BrokerConfig;
+use ottla_node::metadata::Metadata;
+use ottla_node::metrics::{
+    ClusterSample, ControllerSample, DirSample, LeaderSample, PartitionSample, PartitionSource,
+};
+use ottla_node::process::clock::Clock;
+use ottla_replication::membership::registration::Registration;
+use ottla_replication::replicas::{Replicas, Role};
 use ottla_storage::LogDirs;
 use ottla_types::{BrokerId, Offset, TopicIdPartition};
 use std::collections::{BTreeMap, BTreeSet};

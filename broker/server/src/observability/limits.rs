@@ -1,12 +1,12 @@
 //! Shows how near each limit is, in the metrics, the log and the health check.
 
-use crate::config::BrokerConfig;
-use crate::metadata::Metadata;
-use crate::metrics::{Exposition, Metrics};
-use crate::network::{Connections, RepeatLimit};
-use crate::queues::Queues;
-use ottla_core::memory::Use;
+use ottla_metadata::memory::Use;
+use ottla_node::config::BrokerConfig;
+use ottla_node::metadata::Metadata;
+use ottla_node::metrics::{Exposition, Metrics};
+use ottla_node::network::{Connections, RepeatLimit};
 use ottla_protocol::cluster_admin::NearLimit;
+use ottla_queues::Queues;
 use ottla_types::limits::{QUOTA_ENTITIES, SCRAM_USERS};
 use parking_lot::Mutex;
 use std::sync::Arc;
@@ -173,13 +173,7 @@ impl Limits {
             if LIMIT.pass((&limit.name, state)).is_none() {
                 continue;
             }
-            let message = format!("the limit for {} is {state}; {}", limit.name, limit.remedy);
-            if matches!(level.kind, Kind::Memory(Use::Members | Use::Offsets | Use::PendingOffsets)) {
-                // Filters that users have written know this target.
-                tracing::warn!(target: "ottla_server::groups", "{message}");
-            } else {
-                tracing::warn!("{message}");
-            }
+            tracing::warn!("the limit for {} is {state}; {}", limit.name, limit.remedy);
         }
     }
 

@@ -45,9 +45,9 @@ pub enum RecoverError {
     #[error("cannot access {}: {error}", path.display())]
     Io { path: PathBuf, error: std::io::Error },
     #[error(transparent)]
-    Backup(#[from] ottla_core::recovery::BackupError),
+    Backup(#[from] ottla_metadata::recovery::BackupError),
     #[error(transparent)]
-    Replay(#[from] ottla_core::metadata::ReplayError),
+    Replay(#[from] ottla_metadata::ReplayError),
     #[error(transparent)]
     Dirs(#[from] DirsError),
     #[error(transparent)]

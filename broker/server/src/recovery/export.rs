@@ -2,8 +2,8 @@
 
 use super::survey::Survey;
 use super::{Outcome, RecoverError, Report, SaveExport};
-use crate::metadata::notes::Notes;
-use ottla_core::recovery::encode_backup;
+use ottla_metadata::recovery::encode_backup;
+use ottla_node::metadata::notes::Notes;
 use ottla_storage::Disk;
 
 pub(super) fn run(

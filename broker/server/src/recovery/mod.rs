@@ -12,12 +12,12 @@ mod repair;
 mod survey;
 
 pub use error::RecoverError;
-pub use ottla_core::recovery::report::{Mode, Outcome, Report, Source};
+pub use ottla_metadata::recovery::report::{Mode, Outcome, Report, Source};
 
-use crate::config::{BrokerConfig, NodeRole};
-use crate::metadata::notes::Notes;
-use crate::process::Host;
 use bytes::Bytes;
+use ottla_node::config::{BrokerConfig, NodeRole};
+use ottla_node::metadata::notes::Notes;
+use ottla_node::process::Host;
 use ottla_types::TopicPartition;
 use std::path::PathBuf;
 use survey::Survey;

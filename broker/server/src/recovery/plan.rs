@@ -2,11 +2,11 @@
 
 use super::survey::{FoundLog, Survey};
 use super::{RecoverError, Report, Source};
-use crate::metadata::recovery::first_image;
 use bytes::Bytes;
-use ottla_core::metadata::{Image, NodeId};
-use ottla_core::quorum::Recovered;
-use ottla_core::recovery::{Generation, decode_backup, next_image, pause_cleanup};
+use ottla_metadata::quorum::Recovered;
+use ottla_metadata::recovery::{Generation, decode_backup, next_image, pause_cleanup};
+use ottla_metadata::{Image, NodeId};
+use ottla_node::metadata::recovery::first_image;
 use ottla_storage::{Disk, MetaProperties, RecoveredMetadata, names, salvage};
 use ottla_types::settings::CLEANUP_PAUSED;
 use ottla_types::{DirectoryId, TimestampMs, TopicId, TopicPartition, base64_uuid, random_uuid};

@@ -1,10 +1,10 @@
 //! Locks a stopped broker's log directories and lists what they hold. No segment of a partition is read.
 
 use super::{Mode, RecoverError, Report, Source};
-use crate::config::BrokerConfig;
-use crate::metadata::notes::{Notes, NotesError};
-use crate::metadata::recovery::for_quorum;
-use ottla_core::recovery::{self, Generation, Replayed};
+use ottla_metadata::recovery::{self, Generation, Replayed};
+use ottla_node::config::BrokerConfig;
+use ottla_node::metadata::notes::{Notes, NotesError};
+use ottla_node::metadata::recovery::for_quorum;
 use ottla_storage::{
     DirsError, Disk, DiskLock, Log, MetaProperties, MetadataLog, find_metadata_dir, names, salvage,
 };

@@ -5,7 +5,7 @@ use super::metadata::partition_pairs;
 use crate::history::History;
 use crate::scenario::Profile;
 use crate::system::now_ms;
-use ottla_core::metadata::Image;
+use ottla_metadata::Image;
 use ottla_types::{BrokerId, LeaderEpoch};
 
 /// Much shorter than the creation of a large topic's logs.

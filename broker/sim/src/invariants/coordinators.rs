@@ -3,7 +3,7 @@
 use crate::scenario::SESSION_TIMEOUT_MS;
 use crate::system::now_ms;
 use crate::workload::{MAIN_TOPIC, TRIMMED_TOPIC};
-use ottla_core::metadata::Image;
+use ottla_metadata::Image;
 use ottla_types::{BrokerId, OFFSETS_TOPIC, TRANSACTIONS_TOPIC, is_internal_topic};
 use std::collections::BTreeMap;
 

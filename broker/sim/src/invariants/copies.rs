@@ -2,8 +2,8 @@
 //! logs, independently of the leader's bookkeeping.
 
 use crate::history::{History, topic_setting};
-use ottla_core::metadata::MIN_INSYNC_REPLICAS;
-use ottla_core::replication::Leader;
+use ottla_metadata::MIN_INSYNC_REPLICAS;
+use ottla_replication_core::Leader;
 use ottla_types::{BrokerId, Offset, TopicIdPartition};
 
 /// When `acks=all` succeeds, the whole ISR and at least `min.insync.replicas` replicas have the records. With

@@ -1,7 +1,7 @@
 //! Each leader epoch has one leader, and committed records never change and are in every later leader's log.
 
 use crate::history::{History, PartitionHistory};
-use ottla_core::replication::Leader;
+use ottla_replication_core::Leader;
 use ottla_types::{BrokerId, LeaderEpoch, Offset, TopicIdPartition};
 
 /// Checks a leader after one of its events. Returns whether it has committed records.

@@ -2,10 +2,9 @@
 
 use crate::history::History;
 use crate::system::now_ms;
-use ottla_core::controller::ControllerConfig;
-use ottla_core::metadata::NodeId;
-use ottla_core::metadata::{Image, PartitionImage};
-use ottla_core::quorum::Leadership;
+use ottla_controller::ControllerConfig;
+use ottla_metadata::quorum::Leadership;
+use ottla_metadata::{Image, NodeId, PartitionImage};
 
 pub fn one_controller_per_term(history: &mut History, leadership: &Leadership) {
     let (Some(controller), term) = (leadership.leader.map(NodeId::broker), leadership.term) else { return };

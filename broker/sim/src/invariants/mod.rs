@@ -1,6 +1,6 @@
 //! The properties that every run checks. A violation panics, which ends the run.
 //!
-//! Most are checked at the event that could violate them. The state machines of `ottla-core` and
+//! Most are checked at the event that could violate them. The state machines of the pure crates and
 //! `ottla-storage` additionally run their own `check()` after every event.
 
 pub mod availability;
@@ -30,8 +30,8 @@ use crate::history::History;
 use crate::records::{self, Record, RecordId};
 use crate::scenario::{LOG_DIRS, Profile, Scenario};
 use crate::workload::TRIMMED_TOPIC;
-use ottla_core::metadata::Image;
-use ottla_server::probe::Event;
+use ottla_metadata::Image;
+use ottla_node::probe::Event;
 use ottla_storage::LogHandle;
 use ottla_types::{BrokerId, SHARE_STATE_TOPIC, TopicIdPartition, is_internal_topic};
 use std::sync::Arc;

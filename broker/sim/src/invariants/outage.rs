@@ -1,4 +1,4 @@
-//! If `ottla_core::tolerance` finds that the loss of a rack stops nothing, a calm cluster that loses the rack has a
+//! If `ottla_metadata::tolerance` finds that the loss of a rack stops nothing, a calm cluster that loses the rack has a
 //! controller and accepts `acks=all` for every partition within the session timeout and five seconds.
 //! A single broker that cannot serve does not hold up its partitions either.
 
@@ -7,8 +7,8 @@ use crate::history::{History, topic_setting};
 use crate::scenario::{Cause, Rack, SESSION_TIMEOUT_MS};
 use crate::system::now_ms;
 use crate::workload::MAIN_TOPIC;
-use ottla_core::metadata::{Image, MIN_INSYNC_REPLICAS, StaticSettings};
-use ottla_core::tolerance::{self, Layout};
+use ottla_metadata::tolerance::{self, Layout};
+use ottla_metadata::{Image, MIN_INSYNC_REPLICAS, StaticSettings};
 use ottla_types::tolerance::Domain;
 use ottla_types::{Offset, TopicIdPartition, is_internal_topic};
 use std::collections::BTreeMap;

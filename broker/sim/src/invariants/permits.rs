@@ -2,7 +2,7 @@
 //! nor `min.insync.replicas` from a partition that has a replica to spare.
 
 use crate::history::topic_setting;
-use ottla_core::metadata::{Image, MIN_INSYNC_REPLICAS};
+use ottla_metadata::{Image, MIN_INSYNC_REPLICAS};
 
 pub fn check(before: &Image, image: &Image) {
     assert!(image.permits().len() <= 1, "several brokers hold restart permits: {:?}", image.permits());

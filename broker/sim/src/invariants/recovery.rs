@@ -1,7 +1,7 @@
 //! After the last fault the cluster returns to full health.
 
 use super::spread;
-use ottla_core::metadata::Image;
+use ottla_metadata::Image;
 use ottla_types::is_internal_topic;
 
 /// Checks that every partition has a leader and a full ISR, and that the quorum has all its voters.

@@ -3,7 +3,7 @@
 use crate::coverage::Path;
 use crate::history::{History, PartitionHistory};
 use crate::scenario::RetentionLimits;
-use ottla_server::process::Clock;
+use ottla_node::process::Clock;
 use ottla_storage::{Log, LogHandle};
 use ottla_types::{BrokerId, Offset, TopicIdPartition};
 

@@ -2,7 +2,7 @@
 //! racks. The rules are stated here again, so that a mistake in the controller's own cannot hide itself.
 
 use crate::coverage::{Coverage, Path};
-use ottla_core::metadata::{BrokerImage, Image};
+use ottla_metadata::{BrokerImage, Image};
 use ottla_types::{BrokerId, TopicPartition};
 use std::collections::BTreeMap;
 

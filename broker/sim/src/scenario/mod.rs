@@ -15,7 +15,7 @@ pub use tiering::Tiering;
 use crate::network::Site;
 use crate::system::now_ms;
 use crate::workload::{MAIN_TOPIC, TRIMMED_TOPIC};
-use ottla_core::metadata::StaticSettings;
+use ottla_metadata::StaticSettings;
 use rand::{random_bool, random_range};
 use std::ops::Range;
 

@@ -10,7 +10,7 @@ use kafka_protocol::messages::alter_replica_log_dirs_request::{AlterReplicaLogDi
 use kafka_protocol::messages::delete_records_request::{DeleteRecordsPartition, DeleteRecordsTopic};
 use kafka_protocol::messages::{AlterReplicaLogDirsRequest, DeleteRecordsRequest, TopicName};
 use ottla_client::Connection;
-use ottla_core::metadata::PartitionImage;
+use ottla_metadata::PartitionImage;
 use ottla_storage::LogHandle;
 use ottla_types::{BrokerId, ErrorCode, Offset, TopicIdPartition};
 use rand::seq::{IndexedRandom, IteratorRandom};

@@ -6,7 +6,7 @@ use crate::coverage::Path;
 use crate::history::SharedHistory;
 use ottla_client::balance::{Approval, Goal};
 use ottla_client::{Admin, MoveLimits, MovePlanAction, NewMovePlan, PlannedMove};
-use ottla_core::metadata::{Image, MovePlanImage};
+use ottla_metadata::{Image, MovePlanImage};
 use ottla_types::TopicPartition;
 use rand::seq::{IteratorRandom, SliceRandom};
 use rand::{random_bool, random_range, rng};

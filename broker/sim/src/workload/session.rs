@@ -10,9 +10,9 @@ use kafka_protocol::messages::offset_fetch_request::{OffsetFetchRequestGroup, Of
 use kafka_protocol::messages::{FindCoordinatorRequest, MetadataRequest, OffsetFetchRequest, TopicName};
 use kafka_protocol::protocol::StrBytes;
 use ottla_client::{ClientOptions, Connection};
-use ottla_core::coordinator::partition_for;
-use ottla_core::metadata::{Image, TopicImage};
-use ottla_core::share::declared_topics;
+use ottla_coordinator_core::partition_for;
+use ottla_metadata::{Image, TopicImage};
+use ottla_queues_core::declared_topics;
 use ottla_types::{BrokerId, ErrorCode, OFFSETS_TOPIC, Offset, TopicIdPartition, is_internal_topic};
 use rand::seq::IteratorRandom;
 use std::collections::BTreeMap;

@@ -5,7 +5,7 @@ use crate::invariants::coordinators::Coordinator;
 use crate::system::now_ms;
 use kafka_protocol::messages::{DescribeTransactionsRequest, FindCoordinatorRequest};
 use kafka_protocol::protocol::StrBytes;
-use ottla_core::coordinator::partition_for;
+use ottla_coordinator_core::partition_for;
 use ottla_types::{BrokerId, ErrorCode, OFFSETS_TOPIC};
 
 pub async fn run(mut session: Session, broker: BrokerId) {

@@ -8,7 +8,7 @@ use crate::network::CLIENTS;
 use crate::process::Volume;
 use crate::scenario::{FAULT_PHASE_MS, Fault, LOG_DIRS, WORKLOAD_END_MS, is_before_recovery};
 use crate::system::now_ms;
-use ottla_server::probe::Event;
+use ottla_node::probe::Event;
 use ottla_storage::sim_disk::SimDisk;
 use ottla_storage::{Disk, Log, Recovery};
 use ottla_types::{BrokerId, Offset};

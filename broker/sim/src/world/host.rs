@@ -4,11 +4,11 @@ use crate::network::{HostId, SharedNetwork, address};
 use crate::process::{Process, Volume};
 use crate::scenario::{Disaster, Fault, LOG_DIRS, Operation, SESSION_TIMEOUT_MS, Scenario};
 use crate::system::{HostClock, now_ms};
-use ottla_server::config::{BrokerConfig, Sources};
+use ottla_bucket::Bucket;
+use ottla_node::config::{BrokerConfig, Sources};
+use ottla_node::process::Clock;
 use ottla_server::observability::logging::Levels;
-use ottla_server::process::Clock;
 use ottla_server::{Broker, StartError};
-use ottla_tier::Bucket;
 use ottla_types::{BrokerId, Uuid, random_uuid};
 use rand::random_range;
 use std::sync::Arc;
@@ -135,7 +135,7 @@ impl Host {
         let process = self.process.get_or_insert_with(|| {
             self.had_disk_fault = now_ms() < self.disk_fault_until_ms;
             let disk = Arc::new(crate::stalls::CheckedDisk::new(self.volume.clone()));
-            let host = ottla_server::process::Host {
+            let host = ottla_node::process::Host {
                 disk,
                 boot_id: self.boot_id.to_string(),
                 clock: Clock::start(),
@@ -214,7 +214,7 @@ impl Host {
     /// Discards the page cache. The process must have been killed.
     pub fn reboot(&mut self) {
         self.volume.disk.crash_machine();
-        ottla_core::fail_point!("trust-page-cache-after-reboot", return);
+        ottla_types::fail_point!("trust-page-cache-after-reboot", return);
         self.boot_id = random_uuid();
     }
 }

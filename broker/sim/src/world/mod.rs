@@ -75,7 +75,7 @@ impl World {
         let checks = workload::health::run(scenario.shape.brokers, may_lose, world.history.clone());
         world.monitor = Some(Process::spawn(CLIENTS, world.network.clone(), Volume::empty(), checks));
         let (history, current, ambush) = (world.history.clone(), world.current.clone(), world.ambush.clone());
-        ottla_server::probe::subscribe(move |event| {
+        ottla_node::probe::subscribe(move |event| {
             ambush.borrow_mut().observe(current.get(), &event);
             invariants::observe(&mut history.lock(), &scenario, current.get(), event)
         });

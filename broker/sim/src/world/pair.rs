@@ -37,7 +37,7 @@ impl Pair {
             World::without_clients(Scenario { site, ..scenario.clone() }, levels.clone(), network.clone())
         });
         let stage = Stage::new(scenario, clusters.each_ref().map(|it| it.history.clone()));
-        ottla_server::probe::subscribe({
+        ottla_node::probe::subscribe({
             let (mirrors, site) = (stage.mirrors.clone(), current.clone());
             let parts =
                 clusters.each_ref().map(|it| (it.history.clone(), it.scenario.clone(), it.current.clone()));

@@ -8,7 +8,7 @@ use anyhow::Context as _;
 use k8s_openapi::api::core::v1::Pod;
 use kube::ResourceExt;
 use kube::api::{DeleteParams, PostParams, Preconditions};
-use ottla_core::metadata::feature;
+use ottla_metadata::feature;
 use ottla_operator_core::cluster::Cluster;
 use ottla_operator_core::observed::ImageCheckView;
 use ottla_operator_core::{names, objects};

@@ -5,7 +5,7 @@ use crate::brokers::{self, Brokers};
 use crate::dependents::{concurrently, list};
 use crate::topics::TopicContext;
 use kube::ResourceExt;
-use ottla_core::metadata::feature::{JOB_QUEUES, SHARE_VERSION};
+use ottla_metadata::feature::{JOB_QUEUES, SHARE_VERSION};
 use ottla_operator_core::cluster::Cluster;
 use ottla_operator_core::dependent::Dependent;
 use ottla_operator_core::group::Group;

@@ -1,7 +1,7 @@
 //! The fields of a Cluster that raise and show its feature levels (KIP-584).
 
 use kube::KubeSchema;
-use ottla_core::metadata::feature::METADATA_VERSION;
+use ottla_metadata::feature::METADATA_VERSION;
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;

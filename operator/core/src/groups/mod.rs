@@ -23,7 +23,7 @@ use crate::group::{Group, GroupStatus};
 use crate::teams::Team;
 use crate::topics::PartitionBudget;
 use crate::{conditions, decoding};
-use ottla_core::metadata::feature::{JOB_QUEUES, SHARE_VERSION};
+use ottla_metadata::feature::{JOB_QUEUES, SHARE_VERSION};
 use ottla_types::share::{QueueStatus, TOPICS};
 use status::{Obstacle, Reason};
 use std::collections::BTreeMap;

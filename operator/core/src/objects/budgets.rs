@@ -7,7 +7,7 @@ use k8s_openapi::api::policy::v1::{PodDisruptionBudget, PodDisruptionBudgetSpec}
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::{LabelSelector, LabelSelectorRequirement};
 use k8s_openapi::apimachinery::pkg::util::intstr::IntOrString;
 use kube::ResourceExt;
-use ottla_core::controller::membership::MIN_SPREAD_SEATS;
+use ottla_metadata::quorum::selection::MIN_SPREAD_SEATS;
 
 /// Each budget allows at most one unavailable pod. A broker is ready only while all its replicas are in sync, so an
 /// eviction waits until the previous broker has caught up.

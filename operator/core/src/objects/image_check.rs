@@ -85,7 +85,7 @@ pub fn checked_levels(pod: &Pod) -> Option<BTreeMap<String, i32>> {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use ottla_core::metadata::feature::METADATA_VERSION;
+    use ottla_metadata::feature::METADATA_VERSION;
     use serde_json::json;
 
     #[test]

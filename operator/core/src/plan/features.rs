@@ -7,7 +7,7 @@ use super::{Operation, OperationKind, Plan, Step, WaitReason};
 use crate::cluster::{FeatureLevel, FeatureUpgrade, FeaturesStatus, ImageLevels};
 use crate::observed::{Observed, StatefulSetView};
 use crate::status::RefusalReason;
-use ottla_core::metadata::feature::{METADATA_VERSION, NETWORK_ACLS};
+use ottla_metadata::feature::{METADATA_VERSION, NETWORK_ACLS};
 
 /// The number of images in `status.features.images`.
 const KEPT_IMAGES: usize = 5;

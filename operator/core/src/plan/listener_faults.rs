@@ -7,7 +7,7 @@ use crate::names;
 use crate::observed::Observed;
 use crate::status::RefusalReason;
 use kube::ResourceExt;
-use ottla_core::metadata::feature::{METADATA_VERSION, NETWORK_ACLS};
+use ottla_metadata::feature::{METADATA_VERSION, NETWORK_ACLS};
 use std::collections::BTreeMap;
 
 /// A fault of one listener.

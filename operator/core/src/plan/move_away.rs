@@ -9,7 +9,7 @@ use super::{Disruption, Move, Plan, Restart, Step};
 use crate::cluster::SingleReplica;
 use crate::observed::{BrokersView, Observed, PartitionView, TopicRulesView};
 use crate::status::RefusalReason;
-use ottla_core::placement::{self, Availability};
+use ottla_metadata::placement::{self, Availability};
 
 /// The maximum number of moves that one reconciliation starts. Later ones start the rest.
 const MAX_MOVES: usize = 200;

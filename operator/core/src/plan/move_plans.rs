@@ -7,8 +7,8 @@ use super::{Plan, Step};
 use crate::cluster::{Cluster, Rollout};
 use crate::observed::BrokersView;
 use crate::status::{Refusal, RefusalReason};
-use ottla_core::metadata::feature::{METADATA_VERSION, MOVE_PLANS};
-use ottla_core::placement;
+use ottla_metadata::feature::{METADATA_VERSION, MOVE_PLANS};
+use ottla_metadata::placement;
 use ottla_types::balance::{Approval, BALANCE_PLAN, Purpose};
 use ottla_types::move_plan::{
     MAX_PLAN_MOVES, MoveLimits, MovePlanAction, MovePlanStatus, NewMovePlan, PlannedMove,

@@ -6,7 +6,7 @@ use super::size::Size;
 use super::{Move, Operation, OperationKind, Plan, Step, WaitReason, racks, room, tiered_storage};
 use crate::cluster::Role;
 use crate::observed::{BrokersView, Observed, PartitionView, TopicRulesView};
-use ottla_core::placement::{self, AllowedRacks, Availability, Broker, PlacementError};
+use ottla_metadata::placement::{self, AllowedRacks, Availability, Broker, PlacementError};
 use ottla_types::BrokerId;
 use ottla_types::move_plan::{MAX_PLAN_MOVES, MovePlanState, MovePlanStatus};
 use std::collections::BTreeSet;

@@ -8,7 +8,7 @@ use crate::members::Member;
 use crate::objects::{self, StatefulSetShape};
 use crate::observed::Observed;
 use crate::validate::FieldError;
-use ottla_core::metadata::feature::{EXCLUSIVE_CONTROLLERS, METADATA_VERSION};
+use ottla_metadata::feature::{EXCLUSIVE_CONTROLLERS, METADATA_VERSION};
 use std::collections::BTreeMap;
 
 pub(super) fn shapes(

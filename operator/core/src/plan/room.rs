@@ -1,8 +1,9 @@
 //! Fits the replicas of a drain into the volumes that are to receive them.
 
 use crate::observed::{BrokersView, PartitionView};
-use ottla_core::balance::{check_room, scaling_room};
-use ottla_core::placement::{AllowedRacks, Broker, Capacity, Freedom, Leveling, Move, Weight};
+use ottla_metadata::placement::{
+    AllowedRacks, Broker, Capacity, Freedom, Leveling, Move, Weight, check_room, scaling_room,
+};
 use ottla_types::BrokerId;
 use std::collections::BTreeMap;
 

@@ -4,7 +4,7 @@ use super::{Plan, Step};
 use crate::cluster::ClusterSpec;
 use crate::config::Properties;
 use crate::observed::Observed;
-use ottla_core::metadata::MIN_INSYNC_REPLICAS;
+use ottla_metadata::MIN_INSYNC_REPLICAS;
 use ottla_types::settings::CLEANUP_PAUSED;
 
 pub(super) fn plan(observed: &Observed<'_>, plan: &mut Plan) {

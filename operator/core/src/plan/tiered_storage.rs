@@ -4,7 +4,7 @@
 use super::Plan;
 use crate::observed::Observed;
 use crate::status::{Refusal, RefusalReason};
-use ottla_core::metadata::feature::METADATA_VERSION;
+use ottla_metadata::feature::METADATA_VERSION;
 use ottla_types::tier::FEATURE_LEVEL;
 
 pub(super) fn plan(observed: &Observed<'_>, plan: &mut Plan) {

@@ -8,7 +8,7 @@ use crate::cluster::RestartUnit;
 use crate::config::PERMIT_SAME_RACK;
 use crate::observed::Observed;
 use crate::status::RefusalReason;
-use ottla_core::metadata::feature::{METADATA_VERSION, PLACEMENT};
+use ottla_metadata::feature::{METADATA_VERSION, PLACEMENT};
 
 /// Adds the brokers' setting to the desired ones, or reports why zones cannot restart together.
 pub(super) fn plan(observed: &Observed<'_>, plan: &mut Plan) {

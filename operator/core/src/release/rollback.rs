@@ -3,7 +3,7 @@
 use super::{MANAGER, access, items, retain, text};
 use crate::cluster::{FeaturesStatus, ImageLevels};
 use crate::quantity::is_larger;
-use ottla_core::metadata::feature::{METADATA_VERSION, SHARE_VERSION, TRANSACTION_VERSION};
+use ottla_metadata::feature::{METADATA_VERSION, SHARE_VERSION, TRANSACTION_VERSION};
 use serde_json::{Value, json};
 use std::collections::BTreeMap;
 

@@ -3,7 +3,7 @@
 use super::conditions::Verdict;
 use crate::cluster::{FeatureLevel, FeaturesStatus};
 use crate::observed::Observed;
-use ottla_core::metadata::feature::{self, METADATA_VERSION, SHARE_VERSION, TRANSACTION_VERSION};
+use ottla_metadata::feature::{self, METADATA_VERSION, SHARE_VERSION, TRANSACTION_VERSION};
 
 /// The capabilities that each level of a feature enables.
 const CAPABILITIES: &[(&str, i32, &str)] = &[

@@ -1,11 +1,11 @@
 //! The conditions that show which losses the cluster survives, now and after a scale-down. They only repeat the
-//! answers of `ottla_core::tolerance`, and no other condition depends on them.
+//! answers of `ottla_metadata::tolerance`, and no other condition depends on them.
 
 use crate::cluster::ClusterStatus;
 use crate::conditions::set_or_unknown;
 use crate::observed::Observed;
 use crate::plan::{Plan, ToleranceLoss};
-use ottla_core::tolerance::{Finding, findings};
+use ottla_metadata::tolerance::{Finding, findings};
 use ottla_types::tolerance::{Cause, Tolerance};
 
 /// Whether a condition is true, if that is known, its reason, and its message.

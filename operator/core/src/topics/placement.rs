@@ -10,8 +10,8 @@ use crate::observed::BrokersView;
 use crate::plan::placement_brokers;
 use crate::teams::Team;
 use crate::topic::{AdoptionPolicy, Topic};
-use ottla_core::metadata::feature::{METADATA_VERSION, PLACEMENT};
-use ottla_core::placement::Broker;
+use ottla_metadata::feature::{METADATA_VERSION, PLACEMENT};
+use ottla_metadata::placement::Broker;
 use ottla_types::settings::PLACEMENT_RACKS;
 use std::collections::BTreeMap;
 

@@ -9,8 +9,7 @@ use crate::observed::{BrokersView, PartitionView};
 use crate::plan::Move;
 use crate::topic::{AdoptionPolicy, ConfigPolicy, DeletionPolicy, Topic, TopicStatus};
 use crate::{decoding, validate};
-use ottla_core::metadata::SAFE_FACTOR;
-use ottla_core::placement;
+use ottla_metadata::{SAFE_FACTOR, placement};
 use ottla_types::BrokerId;
 use std::collections::BTreeMap;
 

@@ -2,7 +2,7 @@
 
 use crate::teams::Admission;
 use crate::user::{AclRule, Managed, User};
-use ottla_core::authorizer::includes;
+use ottla_metadata::authorizer::includes;
 use ottla_security::sasl::Password;
 use ottla_types::acl::{Acl, Permission};
 use ottla_types::quota::QuotaKey;

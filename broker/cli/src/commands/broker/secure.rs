@@ -5,8 +5,8 @@
 
 use anyhow::{Context, ensure};
 use ottla_client::{Login, Mechanism, Password};
+use ottla_node::config::{BrokerConfig, RawSettings, Sources, log_dirs};
 use ottla_security::certificates::{CertificateAuthority, LeafRequest, Usage, Validity};
-use ottla_server::config::{BrokerConfig, RawSettings, Sources, log_dirs};
 use ottla_types::scram::ScramMechanism;
 use ottla_types::security::SecurityProtocol;
 use std::collections::BTreeSet;

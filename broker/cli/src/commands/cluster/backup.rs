@@ -31,11 +31,11 @@ pub(super) async fn run(args: BackupArgs) -> anyhow::Result<()> {
     ensure!(!is_stdout || !args.output.is_json(), "stdout cannot take both the backup and JSON");
     let mut backup =
         Admin::new(args.connect.connect().await?).backup_metadata_with(args.with_mirror_credentials).await?;
-    let image = ottla_core::recovery::decode_backup(&backup)?;
+    let image = ottla_metadata::recovery::decode_backup(&backup)?;
     // A broker of 0.4.0 always sends the logins.
     let without_logins = image.without_mirror_secrets(ottla_client::mirror::holds_secret);
     if !args.with_mirror_credentials && without_logins.mirrors() != image.mirrors() {
-        backup = ottla_core::recovery::encode_backup(&without_logins).into();
+        backup = ottla_metadata::recovery::encode_backup(&without_logins).into();
     }
     if is_stdout {
         // A closed pipe must not count as success here.

@@ -6,7 +6,7 @@ use crate::output::{self, Table, note};
 use anyhow::ensure;
 use clap::Args;
 use ottla_client::{Admin, LogDir, ReplicaSize};
-use ottla_core::placement::{Directory, level_directories};
+use ottla_metadata::placement::{Directory, level_directories};
 use ottla_types::TopicPartition;
 
 /// A broker copies this many replicas at a time, which leaves its disks some capacity for clients.

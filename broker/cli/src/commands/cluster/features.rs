@@ -4,7 +4,7 @@ use crate::args::{ConnectArgs, OutputArgs, key_value};
 use crate::output::{self, Table};
 use clap::Args;
 use ottla_client::Admin;
-use ottla_core::metadata::feature::{METADATA_VERSION, NETWORK_ACLS};
+use ottla_metadata::feature::{METADATA_VERSION, NETWORK_ACLS};
 use serde_json::json;
 
 #[derive(Debug, Args)]

@@ -3,7 +3,7 @@
 use crate::output::{count, note};
 use anyhow::bail;
 use ottla_client::{Admin, MAX_PLAN_MOVES, PlannedMove};
-use ottla_core::placement::{AllowedRacks, Availability, Broker, Move};
+use ottla_metadata::placement::{AllowedRacks, Availability, Broker, Move};
 use ottla_types::balance::Purpose;
 use ottla_types::tolerance::TopicRules;
 use ottla_types::{BrokerId, ErrorCode, TopicPartition};

@@ -3,7 +3,7 @@
 
 use anyhow::Context;
 use ottla_client::{Admin, AlterOp, ConfigResource, ResourceKind};
-use ottla_core::placement::Move;
+use ottla_metadata::placement::Move;
 use ottla_types::{BrokerId, TopicPartition};
 use std::collections::{BTreeMap, BTreeSet};
 

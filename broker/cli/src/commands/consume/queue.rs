@@ -15,7 +15,7 @@ use crate::output::{self, note};
 use crate::progress::Progress;
 use anyhow::{Context, bail};
 use ottla_client::{AcknowledgeType, AcquiredRecord, Admin, ShareConsumer};
-use ottla_server::process::signals::StopSignals;
+use ottla_node::process::signals::StopSignals;
 use ottla_types::ErrorCode;
 use std::io::Write;
 use std::pin::pin;

@@ -1,8 +1,8 @@
 //! Parses the CSV file of `reset-offsets --from-file`, as `--export`, Kafka's tool or a spreadsheet wrote it.
 
 use anyhow::{Context, ensure};
-use ottla_core::controller::is_valid_topic_name;
-use ottla_core::diagnostics::quote;
+use ottla_controller::is_valid_topic_name;
+use ottla_metadata::diagnostics::quote;
 use ottla_types::TopicPartition;
 use std::collections::BTreeMap;
 

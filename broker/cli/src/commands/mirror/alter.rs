@@ -6,7 +6,7 @@ use crate::output::{self, note};
 use anyhow::ensure;
 use clap::Args;
 use ottla_client::mirror::{Altered, ExistingTopics, MirrorAction, Properties};
-use ottla_core::metadata::feature::{HANDOVERS, METADATA_VERSION};
+use ottla_metadata::feature::{HANDOVERS, METADATA_VERSION};
 use serde_json::json;
 use std::path::PathBuf;
 

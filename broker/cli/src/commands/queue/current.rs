@@ -4,7 +4,7 @@ use super::Target;
 use crate::commands::group::share::require_share_group;
 use anyhow::ensure;
 use ottla_client::{Admin, AlterOp, ClientError, ConfigEntry, ConfigResource, GroupDescription};
-use ottla_core::metadata::feature::{JOB_QUEUES, SHARE_VERSION};
+use ottla_metadata::feature::{JOB_QUEUES, SHARE_VERSION};
 use ottla_types::ErrorCode;
 use ottla_types::share::{DEAD_LETTER_TOPIC, JOB_RULES, TOPICS, topic_names};
 use std::collections::{BTreeMap, BTreeSet};

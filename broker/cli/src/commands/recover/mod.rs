@@ -8,7 +8,7 @@ use crate::input::read_bytes;
 use crate::output::{self, note};
 use anyhow::Context;
 use clap::Args;
-use ottla_server::process::Host;
+use ottla_node::process::Host;
 use ottla_server::recovery::{self, Mode, Options, Outcome, Report, SaveExport};
 use ottla_types::{TopicPartition, limits};
 use owner::Owner;
@@ -60,7 +60,7 @@ pub(crate) struct RecoverArgs {
 
 fn partition(text: &str) -> Result<TopicPartition, String> {
     ottla_storage::names::parse_partition_dir(text)
-        .filter(|partition| ottla_core::controller::is_valid_topic_name(&partition.topic))
+        .filter(|partition| ottla_controller::is_valid_topic_name(&partition.topic))
         .ok_or_else(|| "must be a topic and a partition, such as orders-0".to_owned())
 }
 
@@ -73,7 +73,7 @@ fn token(text: &str) -> Result<String, String> {
 }
 
 pub(crate) fn run(args: RecoverArgs) -> anyhow::Result<()> {
-    ottla_server::process::file_modes::close_new_files();
+    ottla_node::process::file_modes::close_new_files();
     let is_json = args.output.is_json();
     let report = recover(args)?;
     Ok(if is_json { output::json(&json!(report)) } else { print(&report) }?)

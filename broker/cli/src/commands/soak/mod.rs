@@ -18,7 +18,7 @@ use ottla_client::{
     Acks, Admin, Client, ClientError, Delivered, Isolation, NewTopic, OffsetSpec, OutgoingRecord,
     PartitionDescription, Producer, ProducerOptions,
 };
-use ottla_server::process::signals::StopSignals;
+use ottla_node::process::signals::StopSignals;
 use ottla_types::{ErrorCode, random_uuid};
 use serde_json::{Value, json};
 use std::collections::BTreeMap;

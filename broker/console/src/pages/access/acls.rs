@@ -9,9 +9,9 @@ use crate::view::list::{Column, List};
 use crate::view::{Tone, badge, empty, form, format, managed_badge, name, notice, table};
 use crate::visit::{Done, Visit};
 use maud::{Markup, html};
+use ottla_access::gateway::Listing;
 use ottla_admin::access::Policy;
 use ottla_client::activity::ManagedKind;
-use ottla_server::console::Listing;
 use ottla_types::ErrorCode;
 use ottla_types::acl::{
     Acl, AclFilter, CLUSTER_NAME, Operation, PatternType, Permission, Resource, ResourceType, WILDCARD,

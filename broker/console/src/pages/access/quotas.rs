@@ -9,9 +9,9 @@ use crate::view::list::{Column, List};
 use crate::view::{empty, form, managed_badge, name};
 use crate::visit::{Done, Visit};
 use maud::html;
+use ottla_access::gateway::Listing;
 use ottla_client::QuotaChange;
 use ottla_client::activity::ManagedKind;
-use ottla_server::console::Listing;
 use ottla_types::quota::{EntityName, QuotaEntity, QuotaKey};
 use std::collections::BTreeMap;
 

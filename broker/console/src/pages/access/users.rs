@@ -10,10 +10,10 @@ use crate::view::list::{Column, List};
 use crate::view::{Tone, empty, form, managed_badge, name, notice};
 use crate::visit::{Done, Visit};
 use maud::html;
+use ottla_access::gateway::Listing;
 use ottla_admin::users::{self, mechanisms_of};
 use ottla_client::activity::ManagedKind;
 use ottla_client::{Password, ScramChange};
-use ottla_server::console::Listing;
 use ottla_types::scram::ScramMechanism;
 use std::collections::BTreeMap;
 

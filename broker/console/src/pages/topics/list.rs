@@ -8,11 +8,11 @@ use crate::view::list::{Column, List};
 use crate::view::{empty, form, managed_badge, number_cell, topic_link};
 use crate::visit::Visit;
 use maud::{Markup, html};
+use ottla_access::gateway::Listing;
 use ottla_admin::replication::AddingReplicas;
 use ottla_admin::text;
 use ottla_client::TopicDescription;
 use ottla_client::activity::{ManagedKind, TopicActivity};
-use ottla_server::console::Listing;
 use std::collections::BTreeSet;
 
 pub struct Row {

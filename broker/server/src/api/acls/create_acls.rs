@@ -2,12 +2,13 @@
 
 use crate::api::Context;
 use crate::api::errors::WithResult;
-use crate::network::RepeatLimit;
 use kafka_protocol::messages::create_acls_response::AclCreationResult;
 use kafka_protocol::messages::{CreateAclsRequest, CreateAclsResponse};
-use ottla_core::controller::{ApiError, Reply, Request};
-use ottla_core::diagnostics::quote;
+use ottla_controller::{Reply, Request};
+use ottla_metadata::diagnostics::quote;
+use ottla_node::network::RepeatLimit;
 use ottla_protocol::acl::Carries;
+use ottla_types::ApiError;
 use ottla_types::acl::{Acl, HostPattern, Resource};
 
 /// Responds once this broker enforces the ACLs.
@@ -19,7 +20,7 @@ pub async fn handle(context: &Context, request: CreateAclsRequest) -> CreateAcls
         acl.validate().is_ok() && !acl.names_network() && acl.host.parse::<HostPattern>().is_err()
     };
     if let Some(acl) = acls.iter().flatten().find(names_host) {
-        crate::authorization::warn_of_ineffective_acl(acl);
+        ottla_node::authorization::warn_of_ineffective_acl(acl);
     }
     let results = |reply| if let Reply::CreateAcls(results) = reply { Some(results) } else { None };
     match super::submit_valid(context, acls, |acls| Request::CreateAcls { acls }, results).await {

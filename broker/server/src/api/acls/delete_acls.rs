@@ -4,8 +4,9 @@ use crate::api::Context;
 use crate::api::errors::WithResult;
 use kafka_protocol::messages::delete_acls_response::DeleteAclsFilterResult;
 use kafka_protocol::messages::{DeleteAclsRequest, DeleteAclsResponse};
-use ottla_core::controller::{ApiError, DeletedAcls, Reply, Request};
+use ottla_controller::{DeletedAcls, Reply, Request};
 use ottla_protocol::acl::Carries;
+use ottla_types::ApiError;
 
 /// Responds once this broker no longer applies the ACLs.
 pub async fn handle(context: &Context, request: DeleteAclsRequest) -> DeleteAclsResponse {

@@ -2,12 +2,12 @@
 
 use crate::api::Context;
 use crate::api::errors::WithResult;
-use crate::network::Response;
-use crate::process::blocking;
 use kafka_protocol::messages::{DescribeAclsRequest, DescribeAclsResponse};
-use ottla_core::controller::ApiError;
+use ottla_node::network::Response;
+use ottla_node::process::blocking;
 use ottla_protocol::acl::{Carries, to_resources};
 use ottla_protocol::list_response::Entries;
+use ottla_types::ApiError;
 
 /// Listing this many ACLs would block a network thread for milliseconds.
 const HEAVY_ACLS: usize = 5_000;

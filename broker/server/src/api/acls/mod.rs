@@ -5,9 +5,9 @@ pub mod delete_acls;
 pub mod describe_acls;
 
 use crate::api::Context;
-use ottla_core::controller::{ApiError, Reply, Request};
-use ottla_types::ErrorCode;
+use ottla_controller::{Reply, Request};
 use ottla_types::acl::InvalidAcl;
+use ottla_types::{ApiError, ErrorCode};
 
 type Results<R> = Vec<Result<R, ApiError>>;
 

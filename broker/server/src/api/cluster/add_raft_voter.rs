@@ -6,11 +6,11 @@
 use crate::api::Context;
 use crate::api::errors::WithResult;
 use kafka_protocol::messages::{AddRaftVoterRequest, AddRaftVoterResponse};
-use ottla_core::controller::{ApiError, Reply, Request};
-use ottla_core::metadata::NodeId;
-use ottla_core::metadata::record::Preference;
+use ottla_controller::{Reply, Request};
+use ottla_metadata::NodeId;
+use ottla_metadata::record::Preference;
 use ottla_protocol::StrBytes;
-use ottla_types::{BrokerId, DirectoryId, ErrorCode};
+use ottla_types::{ApiError, BrokerId, DirectoryId, ErrorCode};
 use std::time::Duration;
 
 /// Caps the timeout given in the request.

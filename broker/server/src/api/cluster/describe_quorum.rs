@@ -10,8 +10,8 @@ use kafka_protocol::messages::{
     BrokerId as WireBrokerId, DescribeQuorumRequest, DescribeQuorumResponse, TopicName,
     describe_quorum_request,
 };
-use ottla_core::metadata::Image;
-use ottla_core::quorum::{Member, QuorumStatus};
+use ottla_metadata::Image;
+use ottla_metadata::quorum::{Member, QuorumStatus};
 use ottla_protocol::StrBytes;
 use ottla_types::ErrorCode;
 
@@ -91,13 +91,13 @@ fn describe(context: &Context, image: &Image, status: &QuorumStatus) -> Partitio
 }
 
 fn nodes(image: &Image) -> Vec<Node> {
-    let listener = |endpoint: &ottla_core::metadata::record::Endpoint| {
+    let listener = |endpoint: &ottla_metadata::record::Endpoint| {
         Listener::default()
             .with_name(StrBytes::from_string(endpoint.listener.clone()))
             .with_host(StrBytes::from_string(endpoint.host.clone()))
             .with_port(u16::try_from(endpoint.port).unwrap_or_default())
     };
-    let node = |broker: &std::sync::Arc<ottla_core::metadata::BrokerImage>| {
+    let node = |broker: &std::sync::Arc<ottla_metadata::BrokerImage>| {
         Node::default()
             .with_node_id(WireBrokerId(broker.id.0))
             .with_listeners(broker.endpoints.iter().map(listener).collect())

@@ -4,7 +4,7 @@ use super::add_raft_voter::{VoterChange, change_voters};
 use crate::api::Context;
 use crate::api::errors::WithResult;
 use kafka_protocol::messages::{RemoveRaftVoterRequest, RemoveRaftVoterResponse};
-use ottla_core::metadata::record::Preference;
+use ottla_metadata::record::Preference;
 use ottla_types::{BrokerId, DirectoryId};
 use std::time::Duration;
 

@@ -3,7 +3,7 @@
 use crate::api::Context;
 use crate::api::errors::WithResult;
 use kafka_protocol::messages::{UnregisterBrokerRequest, UnregisterBrokerResponse};
-use ottla_core::controller::{Reply, Request};
+use ottla_controller::{Reply, Request};
 use ottla_types::{BrokerId, ErrorCode};
 
 pub async fn handle(context: &Context, request: &UnregisterBrokerRequest) -> UnregisterBrokerResponse {

@@ -4,7 +4,7 @@ use crate::api::Context;
 use kafka_protocol::messages::update_features_request::FeatureUpdateKey;
 use kafka_protocol::messages::update_features_response::UpdatableFeatureResult;
 use kafka_protocol::messages::{UpdateFeaturesRequest, UpdateFeaturesResponse};
-use ottla_core::controller::{FeatureUpdate, Reply, Request, UpgradeType};
+use ottla_controller::{FeatureUpdate, Reply, Request, UpgradeType};
 use ottla_protocol::StrBytes;
 use ottla_types::ErrorCode;
 

@@ -6,10 +6,10 @@ use crate::api::Context;
 use crate::api::errors::WithResult;
 use kafka_protocol::messages::alter_configs_response::AlterConfigsResourceResponse;
 use kafka_protocol::messages::{AlterConfigsRequest, AlterConfigsResponse};
-use ottla_core::controller::{ApiError, Request};
-use ottla_types::ErrorCode;
+use ottla_controller::Request;
 use ottla_types::acl::Operation;
 use ottla_types::tier::ENABLE;
+use ottla_types::{ApiError, ErrorCode};
 
 /// Responds once this broker has applied the change.
 pub async fn handle(context: &Context, request: AlterConfigsRequest) -> AlterConfigsResponse {

@@ -2,14 +2,14 @@
 
 use super::resources::{self, BROKER_LOGGER};
 use crate::api::{Context, listing};
-use crate::network::Response;
 use kafka_protocol::messages::create_topics_response::CreatableTopicConfigs;
 use kafka_protocol::messages::describe_configs_request::DescribeConfigsResource;
 use kafka_protocol::messages::describe_configs_response::{
     DescribeConfigsResourceResult, DescribeConfigsResult, DescribeConfigsSynonym,
 };
 use kafka_protocol::messages::{DescribeConfigsRequest, DescribeConfigsResponse};
-use ottla_core::metadata::{ConfigResource, ConfigResourceKind, ConfigSource, ConfigSynonym};
+use ottla_metadata::{ConfigResource, ConfigResourceKind, ConfigSource, ConfigSynonym};
+use ottla_node::network::Response;
 use ottla_protocol::StrBytes;
 use ottla_protocol::list_response::Entries;
 use ottla_types::acl::Operation;
@@ -92,7 +92,7 @@ fn describe(
     }
     match ConfigResourceKind::from_id(i32::from(resource.resource_type)) {
         Some(ConfigResourceKind::Topic) => {
-            if !ottla_core::controller::is_valid_topic_name(name) {
+            if !ottla_controller::is_valid_topic_name(name) {
                 return Err((ErrorCode::InvalidTopicException, format!("{name:?} is not a topic name")));
             }
             match context.image().topic_id(name) {

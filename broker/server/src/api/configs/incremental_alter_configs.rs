@@ -7,10 +7,10 @@ use crate::api::errors::WithResult;
 use kafka_protocol::messages::incremental_alter_configs_request::AlterableConfig;
 use kafka_protocol::messages::incremental_alter_configs_response::AlterConfigsResourceResponse;
 use kafka_protocol::messages::{IncrementalAlterConfigsRequest, IncrementalAlterConfigsResponse};
-use ottla_core::controller::{AlterConfig, AlterOp, ApiError, ComparedTopic, Request};
-use ottla_types::ErrorCode;
+use ottla_controller::{AlterConfig, AlterOp, ComparedTopic, Request};
 use ottla_types::acl::Operation;
 use ottla_types::tier::ENABLE;
+use ottla_types::{ApiError, ErrorCode};
 
 /// Responds once this broker has applied the change.
 pub async fn handle(

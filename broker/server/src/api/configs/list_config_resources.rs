@@ -3,7 +3,7 @@
 use crate::api::Context;
 use kafka_protocol::messages::list_config_resources_response::ConfigResource as WireResource;
 use kafka_protocol::messages::{ListConfigResourcesRequest, ListConfigResourcesResponse};
-use ottla_core::metadata::ConfigResourceKind;
+use ottla_metadata::ConfigResourceKind;
 use ottla_protocol::StrBytes;
 use ottla_types::ErrorCode;
 

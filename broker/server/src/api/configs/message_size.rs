@@ -1,10 +1,9 @@
 //! Refuses a new `max.message.bytes` or `message.max.bytes` that this broker could not receive.
 
 use crate::api::Context;
-use crate::config::message_size::{OF_BROKER, OF_TOPIC};
-use ottla_core::controller::ApiError;
-use ottla_core::metadata::{ConfigResource, ConfigResourceKind};
-use ottla_types::ErrorCode;
+use ottla_metadata::{ConfigResource, ConfigResourceKind};
+use ottla_node::config::message_size::{OF_BROKER, OF_TOPIC};
+use ottla_types::{ApiError, ErrorCode};
 
 /// A stored value may be repeated or lowered, because tools send all settings of a resource with each change.
 pub fn check<'a>(

@@ -1,16 +1,15 @@
 //! The logic shared by AlterConfigs and IncrementalAlterConfigs.
 
 use crate::api::Context;
-use ottla_core::controller::{AlterConfig, AlterOp, ApiError, ComparedTopic, Reply, Request};
-use ottla_core::fail_point;
-use ottla_core::metadata::{ConfigResource, ConfigResourceKind};
-use ottla_core::share::declared_topics;
+use ottla_controller::{AlterConfig, AlterOp, ComparedTopic, Reply, Request};
+use ottla_metadata::{ConfigResource, ConfigResourceKind};
 use ottla_protocol::StrBytes;
+use ottla_queues_core::declared_topics;
 use ottla_types::acl::{Operation, Resource};
 use ottla_types::settings::TopicKey;
 use ottla_types::share::{DEAD_LETTER_COPY, DEAD_LETTER_TOPIC, FILTER, TOPICS, topic_names};
 use ottla_types::tier::ENABLE;
-use ottla_types::{ErrorCode, topic_key};
+use ottla_types::{ApiError, ErrorCode, fail_point, topic_key};
 
 /// The resource type of log levels; it never reaches the controller.
 pub const BROKER_LOGGER: i8 = 8;

@@ -1,8 +1,8 @@
 //! The topics of an OffsetCommit or TxnOffsetCommit, of which only the existing and authorized partitions
 //! reach the coordinator.
 
-use ottla_core::group::offsets::{CommitPartition, CommitReply, CommitTopic};
-use ottla_core::metadata::TopicImage;
+use ottla_groups_core::offsets::{CommitPartition, CommitReply, CommitTopic};
+use ottla_metadata::TopicImage;
 use ottla_types::ErrorCode;
 
 #[derive(Debug, Default)]

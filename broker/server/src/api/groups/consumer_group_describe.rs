@@ -7,8 +7,8 @@ use kafka_protocol::messages::consumer_group_describe_response::{
 use kafka_protocol::messages::{
     ConsumerGroupDescribeRequest, ConsumerGroupDescribeResponse, GroupId, TopicName,
 };
-use ottla_core::group::consumer::{DescribedMember, GroupDescription, Partitions};
-use ottla_core::metadata::Image;
+use ottla_groups_core::consumer::{DescribedMember, GroupDescription, Partitions};
+use ottla_metadata::Image;
 use ottla_protocol::StrBytes;
 use ottla_types::ErrorCode;
 use ottla_types::acl::{Operation, Resource};

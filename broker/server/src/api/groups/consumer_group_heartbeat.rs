@@ -3,9 +3,9 @@
 use crate::api::Context;
 use kafka_protocol::messages::consumer_group_heartbeat_response::{Assignment, TopicPartitions};
 use kafka_protocol::messages::{ConsumerGroupHeartbeatRequest, ConsumerGroupHeartbeatResponse};
-use ottla_core::group::Refusal;
-use ottla_core::group::classic::Client;
-use ottla_core::group::consumer::{HeartbeatReply, HeartbeatRequest, Partitions, TopicFilter};
+use ottla_groups_core::Refusal;
+use ottla_groups_core::classic::Client;
+use ottla_groups_core::consumer::{HeartbeatReply, HeartbeatRequest, Partitions, TopicFilter};
 use ottla_protocol::StrBytes;
 use ottla_types::acl::{Operation, Resource};
 use ottla_types::{ErrorCode, TopicId, random_uuid};

@@ -3,7 +3,7 @@
 use crate::api::{Context, listing};
 use kafka_protocol::messages::describe_groups_response::{DescribedGroup, DescribedGroupMember};
 use kafka_protocol::messages::{DescribeGroupsRequest, DescribeGroupsResponse, GroupId};
-use ottla_core::group::classic::GroupDescription;
+use ottla_groups_core::classic::GroupDescription;
 use ottla_protocol::StrBytes;
 use ottla_types::ErrorCode;
 use ottla_types::acl::{Operation, Resource};

@@ -1,9 +1,9 @@
 //! FindCoordinator (key 10): locates the coordinator of a group or transactional id.
 
 use crate::api::Context;
-use crate::coordinator::StateTopic;
 use kafka_protocol::messages::find_coordinator_response::Coordinator;
 use kafka_protocol::messages::{BrokerId as WireBrokerId, FindCoordinatorRequest, FindCoordinatorResponse};
+use ottla_coordinator::StateTopic;
 use ottla_protocol::StrBytes;
 use ottla_types::ErrorCode;
 use ottla_types::acl::{Operation, Resource};

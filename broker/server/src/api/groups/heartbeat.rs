@@ -2,7 +2,7 @@
 
 use crate::api::Context;
 use kafka_protocol::messages::{HeartbeatRequest, HeartbeatResponse};
-use ottla_core::group::classic::HeartbeatRequest as Heartbeat;
+use ottla_groups_core::classic::HeartbeatRequest as Heartbeat;
 use ottla_types::ErrorCode;
 use ottla_types::acl::{Operation, Resource};
 

@@ -1,10 +1,10 @@
 //! JoinGroup (key 11): a member joins or rejoins a classic group.
 
 use crate::api::Context;
-use crate::groups::{RebalanceReply, Shard};
 use kafka_protocol::messages::join_group_response::JoinGroupResponseMember;
 use kafka_protocol::messages::{JoinGroupRequest, JoinGroupResponse};
-use ottla_core::group::classic::{Client, JoinReply, JoinRequest};
+use ottla_groups::{RebalanceReply, Shard};
+use ottla_groups_core::classic::{Client, JoinReply, JoinRequest};
 use ottla_protocol::StrBytes;
 use ottla_types::acl::{Operation, Resource};
 use ottla_types::{ErrorCode, random_uuid};
@@ -67,7 +67,7 @@ fn text(text: &str) -> StrBytes {
 
 fn build_response(version: i16, reply: JoinReply) -> JoinGroupResponse {
     let optional = |value: Option<Arc<str>>| value.as_deref().map(text);
-    let member = |member: ottla_core::group::classic::JoinedMember| {
+    let member = |member: ottla_groups_core::classic::JoinedMember| {
         JoinGroupResponseMember::default()
             .with_member_id(text(&member.member_id))
             .with_group_instance_id(optional(member.group_instance_id))

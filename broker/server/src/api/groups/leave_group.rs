@@ -3,7 +3,7 @@
 use crate::api::Context;
 use kafka_protocol::messages::leave_group_response::MemberResponse;
 use kafka_protocol::messages::{LeaveGroupRequest, LeaveGroupResponse};
-use ottla_core::group::classic::{LeaveRequest, LeaveResult, LeavingMember};
+use ottla_groups_core::classic::{LeaveRequest, LeaveResult, LeavingMember};
 use ottla_protocol::StrBytes;
 use ottla_types::ErrorCode;
 use ottla_types::acl::{Operation, Resource};

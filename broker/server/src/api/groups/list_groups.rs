@@ -1,10 +1,10 @@
 //! ListGroups (key 16): the groups that this broker coordinates.
 
 use crate::api::Context;
-use crate::network::Response;
 use kafka_protocol::messages::list_groups_response::ListedGroup;
 use kafka_protocol::messages::{GroupId, ListGroupsRequest, ListGroupsResponse};
-use ottla_core::group::coordinator::ListFilter;
+use ottla_groups_core::coordinator::ListFilter;
+use ottla_node::network::Response;
 use ottla_protocol::StrBytes;
 use ottla_protocol::list_response::Entries;
 use ottla_types::ErrorCode;

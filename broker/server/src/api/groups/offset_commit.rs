@@ -7,8 +7,8 @@ use kafka_protocol::messages::offset_commit_response::{
     OffsetCommitResponsePartition, OffsetCommitResponseTopic,
 };
 use kafka_protocol::messages::{OffsetCommitRequest, OffsetCommitResponse};
-use ottla_core::group::offsets::{CommitPartition, CommitReply, CommitRequest, CommitTopic, Committer};
-use ottla_core::metadata::{Image, TopicImage};
+use ottla_groups_core::offsets::{CommitPartition, CommitReply, CommitRequest, CommitTopic, Committer};
+use ottla_metadata::{Image, TopicImage};
 use ottla_types::acl::{Operation, Resource};
 use ottla_types::{ErrorCode, TopicId};
 

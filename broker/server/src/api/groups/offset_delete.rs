@@ -6,7 +6,7 @@ use kafka_protocol::messages::offset_delete_response::{
     OffsetDeleteResponsePartition, OffsetDeleteResponseTopic,
 };
 use kafka_protocol::messages::{OffsetDeleteRequest, OffsetDeleteResponse};
-use ottla_core::group::offsets::{DeleteRequest, FetchTopic};
+use ottla_groups_core::offsets::{DeleteRequest, FetchTopic};
 use ottla_types::ErrorCode;
 use ottla_types::acl::{Operation, Resource};
 

@@ -7,8 +7,8 @@ use kafka_protocol::messages::offset_fetch_response::{
     OffsetFetchResponseTopic, OffsetFetchResponseTopics,
 };
 use kafka_protocol::messages::{OffsetFetchRequest, OffsetFetchResponse, TopicName};
-use ottla_core::group::offsets::{FetchGroup, FetchTopic, FetchedPartition, FetchedTopic};
-use ottla_core::metadata::Image;
+use ottla_groups_core::offsets::{FetchGroup, FetchTopic, FetchedPartition, FetchedTopic};
+use ottla_metadata::Image;
 use ottla_protocol::StrBytes;
 use ottla_types::acl::{Operation, Resource};
 use ottla_types::{ErrorCode, TopicId, Uuid};

@@ -1,9 +1,9 @@
 //! SyncGroup (key 14): distributes the group leader's assignment to the members.
 
 use crate::api::Context;
-use crate::groups::{RebalanceReply, Shard};
 use kafka_protocol::messages::{SyncGroupRequest, SyncGroupResponse};
-use ottla_core::group::classic::{SyncReply, SyncRequest};
+use ottla_groups::{RebalanceReply, Shard};
+use ottla_groups_core::classic::{SyncReply, SyncRequest};
 use ottla_protocol::StrBytes;
 use ottla_types::ErrorCode;
 use ottla_types::acl::{Operation, Resource};

@@ -6,17 +6,17 @@
 
 use super::commit_topics::CommitTopics;
 use crate::api::Context;
-use crate::groups::{Shard, TransactionalWrite};
 use kafka_protocol::messages::txn_offset_commit_request::TxnOffsetCommitRequestTopic;
 use kafka_protocol::messages::txn_offset_commit_response::{
     TxnOffsetCommitResponsePartition, TxnOffsetCommitResponseTopic,
 };
 use kafka_protocol::messages::{TxnOffsetCommitRequest, TxnOffsetCommitResponse};
-use ottla_core::group::append_error;
-use ottla_core::group::offsets::{CommitPartition, CommitReply, CommitRequest, CommitTopic, Committer};
-use ottla_core::metadata::Image;
-use ottla_core::transaction::PartitionsRequest;
+use ottla_groups::{Shard, TransactionalWrite};
+use ottla_groups_core::append_error;
+use ottla_groups_core::offsets::{CommitPartition, CommitReply, CommitRequest, CommitTopic, Committer};
+use ottla_metadata::Image;
 use ottla_storage::Verification;
+use ottla_transactions_core::PartitionsRequest;
 use ottla_types::acl::{Operation, Resource};
 use ottla_types::{ErrorCode, OFFSETS_TOPIC, ProducerIdAndEpoch, TopicPartition, TransactionVersion};
 

@@ -8,9 +8,9 @@ use kafka_protocol::messages::alter_partition_reassignments_response::{
 use kafka_protocol::messages::{
     AlterPartitionReassignmentsRequest, AlterPartitionReassignmentsResponse, TopicName,
 };
-use ottla_core::controller::{ApiError, Reply, Request};
+use ottla_controller::{Reply, Request};
 use ottla_protocol::StrBytes;
-use ottla_types::{BrokerId, ErrorCode, TopicPartition};
+use ottla_types::{ApiError, BrokerId, ErrorCode, TopicPartition};
 
 /// Responds once the reassignments have started, without waiting for replication.
 pub async fn handle(

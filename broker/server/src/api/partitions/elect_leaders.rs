@@ -4,9 +4,9 @@ use crate::api::Context;
 use crate::api::errors::WithResult;
 use kafka_protocol::messages::elect_leaders_response::{PartitionResult, ReplicaElectionResult};
 use kafka_protocol::messages::{ElectLeadersRequest, ElectLeadersResponse, TopicName};
-use ottla_core::controller::{ApiError, ElectionType, Reply, Request};
+use ottla_controller::{ElectionType, Reply, Request};
 use ottla_protocol::StrBytes;
-use ottla_types::{ErrorCode, TopicPartition};
+use ottla_types::{ApiError, ErrorCode, TopicPartition};
 use std::collections::BTreeMap;
 
 pub async fn handle(context: &Context, request: ElectLeadersRequest) -> ElectLeadersResponse {

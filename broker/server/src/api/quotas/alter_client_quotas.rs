@@ -6,9 +6,9 @@ use kafka_protocol::messages::alter_client_quotas_response::{EntityData, EntryDa
 use kafka_protocol::messages::{
     AlterClientQuotasRequest, AlterClientQuotasResponse, alter_client_quotas_request,
 };
-use ottla_core::controller::{ApiError, Reply, Request};
-use ottla_core::quota::QuotaAlteration;
-use ottla_types::ErrorCode;
+use ottla_controller::{Reply, Request};
+use ottla_metadata::quota::QuotaAlteration;
+use ottla_types::{ApiError, ErrorCode};
 
 /// Responds once the changes are in this broker's metadata.
 pub async fn handle(context: &Context, request: AlterClientQuotasRequest) -> AlterClientQuotasResponse {

@@ -2,13 +2,13 @@
 
 use crate::api::Context;
 use crate::api::errors::WithResult;
-use crate::network::Response;
 use kafka_protocol::messages::describe_client_quotas_response::{EntityData, EntryData, ValueData};
 use kafka_protocol::messages::{DescribeClientQuotasRequest, DescribeClientQuotasResponse};
-use ottla_core::controller::ApiError;
-use ottla_core::quota::{FilterComponent, QuotaFilter, QuotaValues};
+use ottla_metadata::quota::{FilterComponent, QuotaFilter, QuotaValues};
+use ottla_node::network::Response;
 use ottla_protocol::StrBytes;
 use ottla_protocol::list_response::Entries;
+use ottla_types::ApiError;
 use ottla_types::quota::QuotaEntity;
 
 pub fn handle(context: &Context, request: &DescribeClientQuotasRequest) -> Response {

@@ -5,9 +5,9 @@
 
 use crate::api::Context;
 use crate::api::services::Services;
-use crate::network::Request;
-use ottla_core::controller::{self, MeteredClient, Reply};
-use ottla_core::quota::{Limit, Limits};
+use ottla_controller::{MeteredClient, Reply};
+use ottla_metadata::quota::{Limit, Limits};
+use ottla_node::network::Request;
 use ottla_protocol::ApiKey;
 use ottla_types::ErrorCode;
 use ottla_types::quota::QuotaKey;
@@ -98,7 +98,7 @@ impl Context {
     /// `controller_mutation_rate`. A strict request may be refused, and any other is only delayed.
     pub async fn submit_mutation(
         &self,
-        request: controller::Request,
+        request: ottla_controller::Request,
         is_strict: bool,
     ) -> Result<Reply, ErrorCode> {
         if self.limit(QuotaKey::ControllerMutationRate).is_none() {
@@ -106,7 +106,7 @@ impl Context {
         }
         let user = self.connection.principal().name().to_owned();
         let client = MeteredClient { user, client_id: self.client_id.clone(), is_strict };
-        match self.submit(controller::Request::Metered { client, request: Box::new(request) }).await? {
+        match self.submit(ottla_controller::Request::Metered { client, request: Box::new(request) }).await? {
             Reply::Metered { reply, throttle_ms } => {
                 self.throttle(QuotaKey::ControllerMutationRate, throttle_ms);
                 Ok(*reply)

@@ -1,15 +1,14 @@
 //! DeleteRecords (key 21, KIP-107): advances the log start offset of partitions.
 
 use crate::api::Context;
-use crate::replicas::{Role, lock_log};
 use kafka_protocol::messages::delete_records_response::{
     DeleteRecordsPartitionResult, DeleteRecordsTopicResult,
 };
 use kafka_protocol::messages::{DeleteRecordsRequest, DeleteRecordsResponse};
-use ottla_core::fail_point;
+use ottla_replication::replicas::{Role, lock_log};
 use ottla_storage::{LogHandle, sync_log_start};
 use ottla_types::acl::{Operation, Resource};
-use ottla_types::{ErrorCode, Offset, TimestampMs, is_internal_topic};
+use ottla_types::{ErrorCode, Offset, TimestampMs, fail_point, is_internal_topic};
 use std::time::Duration;
 use tokio::sync::oneshot;
 use tokio::time::Instant;
@@ -102,7 +101,7 @@ fn delete(
         tracing::error!(%error, "deleting records failed");
         error.code()
     })?;
-    probe!(RecordsDeleted { id: replica.id, log: &log, high_watermark: leader.high_watermark() });
+    ottla_node::probe!(RecordsDeleted { id: replica.id, log: &log, high_watermark: leader.high_watermark() });
     let start = log.log_start_offset();
     drop(log);
     if start > previous_start {

@@ -1,15 +1,15 @@
 //! ListOffsets (key 2): looks up the earliest or latest offset, or an offset by timestamp.
 
 use crate::api::Context;
-use crate::replicas::Partition;
-use crate::replicas::remote::{RemoteRange, TimeQuery};
 use futures::{StreamExt, stream};
 use kafka_protocol::messages::list_offsets_request::ListOffsetsPartition;
 use kafka_protocol::messages::list_offsets_response::{
     ListOffsetsPartitionResponse, ListOffsetsTopicResponse,
 };
 use kafka_protocol::messages::{ListOffsetsRequest, ListOffsetsResponse};
-use ottla_core::replication::check_leader_epoch;
+use ottla_replication::replicas::Partition;
+use ottla_replication::replicas::remote::{RemoteRange, TimeQuery};
+use ottla_replication_core::check_leader_epoch;
 use ottla_storage::{Log, TimestampOffset, cache_only};
 use ottla_types::acl::{Operation, Resource};
 use ottla_types::{ErrorCode, LeaderEpoch, Offset, TimestampMs, broker_key};

@@ -6,7 +6,7 @@ use kafka_protocol::messages::offset_for_leader_epoch_response::{
     EpochEndOffset, OffsetForLeaderTopicResult,
 };
 use kafka_protocol::messages::{OffsetForLeaderEpochRequest, OffsetForLeaderEpochResponse};
-use ottla_core::replication::check_leader_epoch;
+use ottla_replication_core::check_leader_epoch;
 use ottla_types::acl::{Operation, Resource};
 use ottla_types::{ErrorCode, LeaderEpoch, Offset};
 

@@ -4,15 +4,14 @@
 //! therefore never locked for a response that omits it.
 
 use super::session::Session;
-use crate::queues::{LedPartition, OUT_OF_MEMORY};
-use ottla_core::controller::ApiError;
-use ottla_core::metadata::Image;
-use ottla_core::share::dispatch::{Fetch, Followup, Ticket};
-use ottla_core::share::{Grant, Limits, Need};
+use ottla_metadata::Image;
 use ottla_protocol::ErrorFields;
 use ottla_protocol::newer_messages::share_fetch_response::{AcquiredRecords, PartitionData};
+use ottla_queues::{LedPartition, OUT_OF_MEMORY};
+use ottla_queues_core::dispatch::{Fetch, Followup, Ticket};
+use ottla_queues_core::{Grant, Limits, Need};
 use ottla_types::acl::Operation;
-use ottla_types::{ErrorCode, TopicIdPartition};
+use ottla_types::{ApiError, ErrorCode, TopicIdPartition};
 use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::sync::atomic::Ordering::{Relaxed, Release};

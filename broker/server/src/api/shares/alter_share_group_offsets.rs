@@ -7,10 +7,9 @@ use kafka_protocol::messages::alter_share_group_offsets_response::{
     AlterShareGroupOffsetsResponseTopic as TopicEntry,
 };
 use kafka_protocol::messages::{AlterShareGroupOffsetsRequest, AlterShareGroupOffsetsResponse};
-use ottla_core::controller::ApiError;
-use ottla_core::share::UNRESOLVED;
 use ottla_types::acl::Operation;
-use ottla_types::{ErrorCode, TopicIdPartition};
+use ottla_types::share::UNRESOLVED;
+use ottla_types::{ApiError, ErrorCode, TopicIdPartition};
 use std::collections::BTreeMap;
 
 pub async fn handle(

@@ -4,9 +4,8 @@ use crate::api::Context;
 use crate::api::errors::WithResult;
 use kafka_protocol::messages::delete_share_group_offsets_response::DeleteShareGroupOffsetsResponseTopic as TopicEntry;
 use kafka_protocol::messages::{DeleteShareGroupOffsetsRequest, DeleteShareGroupOffsetsResponse};
-use ottla_core::controller::ApiError;
-use ottla_types::ErrorCode;
 use ottla_types::acl::Operation;
+use ottla_types::{ApiError, ErrorCode};
 use std::collections::BTreeSet;
 
 pub async fn handle(

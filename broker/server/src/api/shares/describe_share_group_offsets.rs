@@ -2,11 +2,9 @@
 
 use crate::api::Context;
 use crate::api::errors::{WithResult, or_error};
-use crate::rpc::wire::to_json;
 use futures::future::join_all;
-use ottla_core::controller::ApiError;
-use ottla_core::group::share::Group;
-use ottla_core::share::{ShareKey, UNRESOLVED};
+use ottla_groups_core::share::Group;
+use ottla_node::rpc::wire::to_json;
 use ottla_protocol::StrBytes;
 use ottla_protocol::newer_messages::describe_share_group_offsets_request::DescribeShareGroupOffsetsRequestGroup as Requested;
 use ottla_protocol::newer_messages::describe_share_group_offsets_response::{
@@ -15,9 +13,10 @@ use ottla_protocol::newer_messages::describe_share_group_offsets_response::{
     DescribeShareGroupOffsetsResponseTopic as TopicEntry,
 };
 use ottla_protocol::newer_messages::{DescribeShareGroupOffsetsRequest, DescribeShareGroupOffsetsResponse};
+use ottla_queues_core::ShareKey;
 use ottla_types::acl::{Operation, Resource};
-use ottla_types::share::{DueJobs, QueueStatus, RecordCounts};
-use ottla_types::{ErrorCode, TopicIdPartition};
+use ottla_types::share::{DueJobs, QueueStatus, RecordCounts, UNRESOLVED};
+use ottla_types::{ApiError, ErrorCode, TopicIdPartition};
 use std::sync::Arc;
 
 const CONCURRENT_PARTITIONS: usize = 200;

@@ -12,9 +12,8 @@ pub mod share_group_heartbeat;
 
 use super::Context;
 use super::authorize::PendingChanges;
-use ottla_core::controller::ApiError;
 use ottla_types::acl::{Operation, Resource};
-use ottla_types::{ErrorCode, TopicId};
+use ottla_types::{ApiError, ErrorCode, TopicId};
 
 /// Checks the feature level, the permission on the group and its id.
 fn check_group(context: &Context, operation: Operation, group: &str) -> Result<(), ApiError> {

@@ -2,14 +2,13 @@
 
 use crate::api::Context;
 use crate::api::leader_hint::LeaderHint;
-use crate::queues::LedPartition;
-use crate::queues::sessions::{CLOSE_EPOCH, Changes, OPEN_EPOCH, SessionKey, Turn};
-use ottla_core::controller::ApiError;
-use ottla_core::metadata::Image;
-use ottla_core::share::{Acknowledgement, OVERDUE_MS, SessionEnd, ShareKey, declared_topics, group_value};
+use ottla_metadata::Image;
 use ottla_protocol::StrBytes;
+use ottla_queues::LedPartition;
+use ottla_queues::sessions::{CLOSE_EPOCH, Changes, OPEN_EPOCH, SessionKey, Turn};
+use ottla_queues_core::{Acknowledgement, OVERDUE_MS, SessionEnd, ShareKey, declared_topics, group_value};
 use ottla_types::acl::Operation;
-use ottla_types::{ErrorCode, TopicIdPartition};
+use ottla_types::{ApiError, ErrorCode, TopicIdPartition};
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::atomic::Ordering::Relaxed;
 use tokio::sync::oneshot;
@@ -27,7 +26,7 @@ macro_rules! acknowledgements {
             let topic_id = ottla_types::TopicId(topic.topic_id);
             let id = ottla_types::TopicIdPartition { topic_id, partition: entry.partition_index };
             let batches =
-                entry.acknowledgement_batches.iter().map(|batch| ottla_core::share::Acknowledgement {
+                entry.acknowledgement_batches.iter().map(|batch| ottla_queues_core::Acknowledgement {
                     first_offset: batch.first_offset,
                     last_offset: batch.last_offset,
                     types: &batch.acknowledge_types,

@@ -3,13 +3,12 @@
 use super::session::{self, Session, acknowledgements, response};
 use crate::api::Context;
 use crate::api::errors::WithResult;
-use crate::queues::sessions::{Changes, OPEN_EPOCH};
-use ottla_core::controller::ApiError;
 use ottla_protocol::newer_messages::ShareAcknowledgeRequest;
 use ottla_protocol::newer_messages::share_acknowledge_response::{
     NodeEndpoint, PartitionData, ShareAcknowledgeResponse, ShareAcknowledgeTopicResponse,
 };
-use ottla_types::ErrorCode;
+use ottla_queues::sessions::{Changes, OPEN_EPOCH};
+use ottla_types::{ApiError, ErrorCode};
 
 pub async fn handle(
     context: &Context,

@@ -3,14 +3,13 @@
 use super::acquisition::Acquisition;
 use super::session::{self, Acknowledgements, Session, acknowledgements, response};
 use crate::api::Context;
-use crate::queues::sessions::{CLOSE_EPOCH, Changes, OPEN_EPOCH};
-use ottla_core::controller::ApiError;
-use ottla_core::share::Limits;
 use ottla_protocol::newer_messages::ShareFetchRequest;
 use ottla_protocol::newer_messages::share_fetch_response::{
     NodeEndpoint, PartitionData, ShareFetchResponse, ShareFetchableTopicResponse,
 };
-use ottla_types::{ErrorCode, TopicId, TopicIdPartition};
+use ottla_queues::sessions::{CLOSE_EPOCH, Changes, OPEN_EPOCH};
+use ottla_queues_core::Limits;
+use ottla_types::{ApiError, ErrorCode, TopicId, TopicIdPartition};
 use std::collections::BTreeMap;
 use std::time::Duration;
 use tokio::time::Instant;

@@ -6,10 +6,10 @@ use kafka_protocol::messages::share_group_describe_response::{
     Assignment, DescribedGroup, Member, TopicPartitions,
 };
 use kafka_protocol::messages::{GroupId, ShareGroupDescribeRequest, ShareGroupDescribeResponse};
-use ottla_core::controller::ApiError;
-use ottla_core::group::share;
-use ottla_core::metadata::Image;
+use ottla_groups_core::share;
+use ottla_metadata::Image;
 use ottla_protocol::StrBytes;
+use ottla_types::ApiError;
 use ottla_types::acl::{Operation, Resource};
 use std::collections::BTreeSet;
 

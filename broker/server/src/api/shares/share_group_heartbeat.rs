@@ -3,9 +3,9 @@
 use crate::api::Context;
 use kafka_protocol::messages::share_group_heartbeat_response::{Assignment, TopicPartitions};
 use kafka_protocol::messages::{ShareGroupHeartbeatRequest, ShareGroupHeartbeatResponse};
-use ottla_core::controller::ApiError;
-use ottla_core::group::classic::Client;
-use ottla_core::group::share::HeartbeatRequest;
+use ottla_groups_core::classic::Client;
+use ottla_groups_core::share::HeartbeatRequest;
+use ottla_types::ApiError;
 use ottla_types::acl::{Operation, Resource};
 
 /// Responds once the resulting state changes are committed.

@@ -1,7 +1,7 @@
 //! Creates topics on first use (`auto.create.topics.enable`).
 
 use crate::api::Context;
-use ottla_core::controller::{CreateTopic, Reply, Request};
+use ottla_controller::{CreateTopic, Reply, Request};
 use ottla_types::ErrorCode;
 use ottla_types::acl::{Operation, Resource};
 use std::collections::BTreeMap;

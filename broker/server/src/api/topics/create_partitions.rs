@@ -5,10 +5,10 @@ use crate::api::errors::WithResult;
 use kafka_protocol::messages::create_partitions_request::CreatePartitionsTopic;
 use kafka_protocol::messages::create_partitions_response::CreatePartitionsTopicResult;
 use kafka_protocol::messages::{CreatePartitionsRequest, CreatePartitionsResponse, TopicName};
-use ottla_core::controller::{ApiError, NewPartitions, Reply, Request};
+use ottla_controller::{NewPartitions, Reply, Request};
 use ottla_protocol::StrBytes;
 use ottla_types::acl::Operation;
-use ottla_types::{BrokerId, ErrorCode};
+use ottla_types::{ApiError, BrokerId, ErrorCode};
 
 const STRICT_QUOTA_FROM: i16 = 3;
 

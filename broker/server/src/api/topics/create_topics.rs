@@ -5,11 +5,11 @@ use crate::api::configs::message_size;
 use kafka_protocol::messages::create_topics_request::CreatableTopic;
 use kafka_protocol::messages::create_topics_response::CreatableTopicResult;
 use kafka_protocol::messages::{CreateTopicsRequest, CreateTopicsResponse, TopicName};
-use ottla_core::controller::{ApiError, Assignment, CreateTopic, CreatedTopic, Reply, Request};
-use ottla_core::metadata::ConfigResourceKind;
+use ottla_controller::{Assignment, CreateTopic, CreatedTopic, Reply, Request};
+use ottla_metadata::ConfigResourceKind;
 use ottla_protocol::StrBytes;
 use ottla_types::acl::{Operation, Resource};
-use ottla_types::{BrokerId, ErrorCode};
+use ottla_types::{ApiError, BrokerId, ErrorCode};
 
 const MESSAGES_FROM: i16 = 1;
 const DETAILS_FROM: i16 = 5;

@@ -3,7 +3,7 @@
 use crate::api::Context;
 use kafka_protocol::messages::delete_topics_response::DeletableTopicResult;
 use kafka_protocol::messages::{DeleteTopicsRequest, DeleteTopicsResponse, TopicName};
-use ottla_core::controller::{Reply, Request, TopicRef};
+use ottla_controller::{Reply, Request, TopicRef};
 use ottla_protocol::StrBytes;
 use ottla_types::acl::{Operation, Resource};
 use ottla_types::{ErrorCode, TopicId};

@@ -6,8 +6,8 @@ use kafka_protocol::messages::describe_topic_partitions_response::{
     Cursor, DescribeTopicPartitionsResponsePartition, DescribeTopicPartitionsResponseTopic,
 };
 use kafka_protocol::messages::{DescribeTopicPartitionsRequest, DescribeTopicPartitionsResponse, TopicName};
-use ottla_core::controller::is_valid_topic_name;
-use ottla_core::metadata::{Image, PartitionImage};
+use ottla_controller::is_valid_topic_name;
+use ottla_metadata::{Image, PartitionImage};
 use ottla_protocol::StrBytes;
 use ottla_types::acl::{Operation, Resource};
 use ottla_types::{ErrorCode, is_internal_topic, limits};

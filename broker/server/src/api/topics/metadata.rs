@@ -2,14 +2,14 @@
 
 use crate::api::topics::auto_create;
 use crate::api::{Context, listing};
-use crate::network::Response;
 use kafka_protocol::messages::metadata_request::MetadataRequestTopic;
 use kafka_protocol::messages::metadata_response::{
     MetadataResponseBroker, MetadataResponsePartition, MetadataResponseTopic,
 };
 use kafka_protocol::messages::{BrokerId as WireBrokerId, MetadataRequest, MetadataResponse, TopicName};
-use ottla_core::controller::is_valid_topic_name;
-use ottla_core::metadata::{BrokerImage, Image, PartitionImage, TopicImage};
+use ottla_controller::is_valid_topic_name;
+use ottla_metadata::{BrokerImage, Image, PartitionImage, TopicImage};
+use ottla_node::network::Response;
 use ottla_protocol::StrBytes;
 use ottla_types::acl::{Operation, Resource};
 use ottla_types::{BrokerId, ErrorCode, TopicId, is_internal_topic};

@@ -8,7 +8,7 @@ pub mod describe_topic_partitions;
 pub mod metadata;
 
 use crate::api::Context;
-use ottla_core::controller::ApiError;
+use ottla_types::ApiError;
 use ottla_types::acl::{Operation, Resource};
 use std::collections::BTreeMap;
 

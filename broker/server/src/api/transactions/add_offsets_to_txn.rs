@@ -2,9 +2,9 @@
 
 use super::coordinator;
 use crate::api::Context;
-use crate::coordinator::StateTopic;
 use kafka_protocol::messages::{AddOffsetsToTxnRequest, AddOffsetsToTxnResponse};
-use ottla_core::transaction::Operation;
+use ottla_coordinator::StateTopic;
+use ottla_transactions_core::Operation;
 use ottla_types::acl::{self, Resource};
 use ottla_types::{ErrorCode, OFFSETS_TOPIC, ProducerIdAndEpoch, TopicPartition, TransactionVersion};
 

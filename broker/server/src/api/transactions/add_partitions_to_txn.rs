@@ -5,14 +5,14 @@
 
 use super::coordinator::for_version;
 use crate::api::Context;
-use crate::transactions::ASKS_AGAIN_TAG;
 use kafka_protocol::messages::add_partitions_to_txn_request::AddPartitionsToTxnTopic;
 use kafka_protocol::messages::add_partitions_to_txn_response::{
     AddPartitionsToTxnPartitionResult, AddPartitionsToTxnResult, AddPartitionsToTxnTopicResult,
 };
 use kafka_protocol::messages::{AddPartitionsToTxnRequest, AddPartitionsToTxnResponse};
-use ottla_core::metadata::Image;
-use ottla_core::transaction::PartitionsRequest;
+use ottla_metadata::Image;
+use ottla_transactions::ASKS_AGAIN_TAG;
+use ottla_transactions_core::PartitionsRequest;
 use ottla_types::acl::{Operation, Resource};
 use ottla_types::{ErrorCode, ProducerIdAndEpoch, TopicPartition, TransactionVersion, is_internal_topic};
 use std::time::Duration;

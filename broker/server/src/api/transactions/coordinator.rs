@@ -1,8 +1,8 @@
 //! Passes a producer's request to the transaction coordinator on this broker.
 
 use crate::api::Context;
-use ottla_core::transaction::{Operation, Reply, Request};
 use ottla_protocol::ApiKey;
+use ottla_transactions_core::{Operation, Reply, Request};
 use ottla_types::{ErrorCode, ProducerIdAndEpoch};
 
 /// Returns the identity with which the producer continues, or an error that its API version knows.
@@ -20,7 +20,10 @@ pub(super) async fn execute(
         Request { transactional_id: transactional_id.into(), producer, operation, new_producer_id: None };
     loop {
         let shard = broker.transactions.shard_of(&context.image(), transactional_id)?;
-        match shard.submit(request.clone()).await.map_err(|error| for_version(context, error))? {
+        match ottla_transactions::submit(&shard, request.clone())
+            .await
+            .map_err(|error| for_version(context, error))?
+        {
             Reply::Producer(producer) => return Ok(producer),
             Reply::NeedsProducerId => {
                 let id = broker.producer_ids.next(&broker.metadata, broker.id()).await;

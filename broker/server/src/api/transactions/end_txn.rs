@@ -3,7 +3,7 @@
 use super::coordinator;
 use crate::api::Context;
 use kafka_protocol::messages::{EndTxnRequest, EndTxnResponse};
-use ottla_core::transaction::Operation;
+use ottla_transactions_core::Operation;
 use ottla_types::acl::{self, Resource};
 use ottla_types::{ErrorCode, ProducerIdAndEpoch, TransactionVersion};
 

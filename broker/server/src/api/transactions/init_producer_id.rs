@@ -3,7 +3,6 @@
 use super::coordinator;
 use crate::api::Context;
 use kafka_protocol::messages::{InitProducerIdRequest, InitProducerIdResponse};
-use ottla_core::transaction;
 use ottla_types::acl::{Operation, Resource};
 use ottla_types::{ErrorCode, ProducerEpoch, ProducerIdAndEpoch};
 
@@ -24,7 +23,8 @@ async fn init(context: &Context, request: &InitProducerIdRequest) -> Result<Prod
         return Err(ErrorCode::InvalidRequest);
     }
     if let Some(id) = &request.transactional_id {
-        let operation = transaction::Operation::Init { timeout_ms: request.transaction_timeout_ms };
+        let operation =
+            ottla_transactions_core::Operation::Init { timeout_ms: request.transaction_timeout_ms };
         return coordinator::execute(context, id, producer, operation).await;
     }
     // As in Kafka, a producer without a transactional id gets a new id instead of an epoch bump.

@@ -1,13 +1,13 @@
 //! ListTransactions (key 66): the transactional ids that this broker coordinates (KIP-664).
 
 use crate::api::Context;
-use crate::network::Response;
 use kafka_protocol::messages::list_transactions_response::TransactionState;
 use kafka_protocol::messages::{ListTransactionsRequest, ListTransactionsResponse};
-use ottla_core::coordinator::{Alphabet, Pattern};
-use ottla_core::transaction::ListFilter;
+use ottla_coordinator_core::{Alphabet, Pattern};
+use ottla_node::network::Response;
 use ottla_protocol::StrBytes;
 use ottla_protocol::list_response::Entries;
+use ottla_transactions_core::ListFilter;
 use ottla_types::acl::{Operation, Resource};
 use ottla_types::{ErrorCode, ProducerId};
 use std::sync::Arc;

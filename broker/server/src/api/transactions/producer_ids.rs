@@ -1,7 +1,7 @@
 //! Assigns producer ids from blocks that the controller allocates to this broker (KIP-730).
 
-use crate::metadata::Metadata;
-use ottla_core::controller::{Reply, Request};
+use ottla_controller::{Reply, Request};
+use ottla_node::metadata::Metadata;
 use ottla_types::{BrokerEpoch, BrokerId, ErrorCode, ProducerId};
 use std::ops::Range;
 

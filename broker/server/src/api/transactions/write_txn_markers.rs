@@ -2,13 +2,13 @@
 //! and so do administrators who abort a hanging transaction (KIP-664).
 
 use crate::api::Context;
-use crate::transactions::receipts::{self, Receipts};
 use kafka_protocol::messages::write_txn_markers_response::{
     WritableTxnMarkerPartitionResult, WritableTxnMarkerResult, WritableTxnMarkerTopicResult,
 };
 use kafka_protocol::messages::{ProducerId as WireProducerId, WriteTxnMarkersResponse};
-use ottla_core::transaction::Marker;
 use ottla_protocol::write_txn_markers::{RECEIPTS_TAG, WritableMarker, WriteTxnMarkersRequest};
+use ottla_transactions::receipts::{self, Receipts};
+use ottla_transactions_core::Marker;
 use ottla_types::acl::{Operation, Resource};
 use ottla_types::{ErrorCode, TopicPartition};
 use std::iter;

@@ -5,12 +5,12 @@ use crate::api::errors::WithResult;
 use kafka_protocol::messages::alter_user_scram_credentials_request::ScramCredentialUpsertion;
 use kafka_protocol::messages::alter_user_scram_credentials_response::AlterUserScramCredentialsResult;
 use kafka_protocol::messages::{AlterUserScramCredentialsRequest, AlterUserScramCredentialsResponse};
-use ottla_core::controller::{ApiError, Reply, Request, ScramAlteration};
+use ottla_controller::{Reply, Request, ScramAlteration};
 use ottla_protocol::StrBytes;
 use ottla_security::sasl::scram::{self, SaltedPassword};
 use ottla_security::sasl::{Login, Mechanism};
 use ottla_types::scram::{ITERATIONS, ScramCredential, ScramMechanism};
-use ottla_types::{ErrorCode, limits};
+use ottla_types::{ApiError, ErrorCode, limits};
 use std::collections::BTreeSet;
 
 type Results = Vec<(String, Result<(), ApiError>)>;

@@ -2,16 +2,15 @@
 
 use crate::api::Context;
 use crate::api::errors::WithResult;
-use crate::network::Response;
 use kafka_protocol::messages::describe_user_scram_credentials_response::{
     CredentialInfo, DescribeUserScramCredentialsResult,
 };
 use kafka_protocol::messages::{DescribeUserScramCredentialsRequest, DescribeUserScramCredentialsResponse};
-use ottla_core::controller::ApiError;
-use ottla_core::metadata::Image;
+use ottla_metadata::Image;
+use ottla_node::network::Response;
 use ottla_protocol::StrBytes;
 use ottla_protocol::list_response::Entries;
-use ottla_types::ErrorCode;
+use ottla_types::{ApiError, ErrorCode};
 use std::collections::BTreeMap;
 
 /// Describes all users if the request names none.

@@ -1,6 +1,6 @@
 //! SaslHandshake and SaslAuthenticate on a connection that has nothing to authenticate.
 //!
-//! [`crate::authentication`] answers them on SASL listeners until the session is open.
+//! [`ottla_access::authentication`] answers them on SASL listeners until the session is open.
 
 use kafka_protocol::messages::{SaslAuthenticateResponse, SaslHandshakeResponse};
 use ottla_protocol::StrBytes;

@@ -7,13 +7,14 @@ pub mod quorum;
 mod rebalances;
 pub mod unapplied;
 
-use crate::groups::GroupCoordinator;
-use crate::metadata::Metadata;
-use crate::network::RepeatLimit;
-use crate::process::clock::Clock;
-use crate::replicas::Replicas;
-use ottla_core::diagnostics::{ClusterEvents, FollowerLags, Lag, Message};
+use ottla_groups::GroupCoordinator;
+use ottla_metadata::diagnostics::{ClusterEvents, Message};
+use ottla_node::metadata::Metadata;
+use ottla_node::network::RepeatLimit;
+use ottla_node::process::clock::Clock;
 use ottla_protocol::cluster_admin::{BrokerReport, FollowerReport, LateTransaction, SLOW_FOLLOWER_MS};
+use ottla_replication::replicas::Replicas;
+use ottla_replication_core::{FollowerLags, Lag};
 use ottla_storage::LogDirs;
 use parking_lot::Mutex;
 use std::collections::BTreeMap;
@@ -138,8 +139,8 @@ impl Diagnostics {
 
     /// Collects the response to `DescribeBroker`.
     pub fn report(&self, dirs: &LogDirs) -> BrokerReport {
-        let dirs = crate::process::blocking::run_if(true, || dirs.describe());
-        ottla_core::fail_point!("hide-directories", let dirs = Vec::<ottla_storage::LogDirDescription>::new());
+        let dirs = ottla_node::process::blocking::run_if(true, || dirs.describe());
+        ottla_types::fail_point!("hide-directories", let dirs = Vec::<ottla_storage::LogDirDescription>::new());
         let followers = self.followers.lock().current().into_iter();
         BrokerReport {
             full_directories: dirs

@@ -1,13 +1,12 @@
 //! Explains why this broker has no controller, or does not become active.
 
-use crate::config::BrokerConfig;
-use crate::membership::registration::Registration;
-use crate::metadata::Metadata;
-use crate::network::RepeatLimit;
-use crate::rpc::Peers;
-use crate::rpc::handshake;
-use crate::rpc::wire::Handshake;
+use ottla_node::config::BrokerConfig;
+use ottla_node::metadata::Metadata;
+use ottla_node::network::RepeatLimit;
+use ottla_node::rpc::wire::Handshake;
+use ottla_node::rpc::{Peers, handshake};
 use ottla_protocol::cluster_admin::MetadataState;
+use ottla_replication::membership::registration::Registration;
 use ottla_runtime::TcpStream;
 use std::io;
 use std::sync::Arc;

@@ -1,9 +1,9 @@
 //! Finds the members that hold up a rebalance.
 
-use crate::groups::GroupCoordinator;
-use crate::network::RepeatLimit;
-use crate::process::clock::Clock;
-use ottla_core::diagnostics::{Examples, MemberName, quote};
+use ottla_groups::GroupCoordinator;
+use ottla_metadata::diagnostics::{Examples, MemberName, quote};
+use ottla_node::network::RepeatLimit;
+use ottla_node::process::clock::Clock;
 use ottla_protocol::cluster_admin::AwaitedMember;
 use parking_lot::Mutex;
 use std::collections::BTreeMap;

@@ -1,8 +1,8 @@
 //! Logs the dynamic settings that are stored for Kafka's tools, but have no effect.
 
-use crate::network::RepeatLimit;
-use ottla_core::diagnostics::quote;
-use ottla_core::metadata::{ConfigResourceKind, Image, ImageDelta};
+use ottla_metadata::diagnostics::quote;
+use ottla_metadata::{ConfigResourceKind, Image, ImageDelta};
+use ottla_node::network::RepeatLimit;
 use ottla_types::settings::{self, Effect};
 
 /// Warns of each such setting that `delta` has changed to another value than its default.

@@ -20,7 +20,7 @@ use ottla_observability::http;
 
 use tokio::task::JoinHandle;
 
-use crate::network::BoundListener;
+use ottla_node::network::BoundListener;
 
 const MAX_BODY_BYTES: usize = 4096;
 

@@ -8,13 +8,13 @@ use http_body_util::{BodyExt, Limited};
 use hyper::body::Incoming;
 use hyper::header::{ACCEPT_ENCODING, ALLOW, CONTENT_ENCODING, HeaderValue, VARY};
 use hyper::{Method, Request, StatusCode};
-use ottla_core::memory::Charge;
+use ottla_metadata::memory::Charge;
 use ottla_observability::http::{self, HttpResponse, Peer, text};
 use tokio::time::Instant;
 
 use super::MAX_BODY_BYTES;
-use crate::metrics::Metrics;
 use crate::observability::logging::Levels;
+use ottla_node::metrics::Metrics;
 
 const INDEX: &str = "Ottla\n\n/metrics   metrics for Prometheus\n/livez     liveness probe\n\
                      /readyz    readiness probe\n/loglevel  log level (GET, PUT)\n";
@@ -93,7 +93,7 @@ impl Scrapes {
         let mut body = metrics.scrape().await.into_bytes();
         let mut charge = metrics.charge(body.len());
         if is_gzip {
-            body = crate::process::blocking::run_if(true, || gzip(&body));
+            body = ottla_node::process::blocking::run_if(true, || gzip(&body));
             charge.set(body.len());
         }
         body.shrink_to_fit();

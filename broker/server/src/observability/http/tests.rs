@@ -1,8 +1,8 @@
 use std::io::{Read, Write};
 
 use super::*;
-use crate::metrics::{Metrics, MetricsOptions};
 use crate::observability::logging::Levels;
+use ottla_node::metrics::{Metrics, MetricsOptions};
 
 struct NotReady;
 

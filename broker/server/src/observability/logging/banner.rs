@@ -5,7 +5,7 @@ use std::net::SocketAddr;
 
 use ottla_types::security::SecurityProtocol;
 
-use crate::config::BrokerConfig;
+use ottla_node::config::BrokerConfig;
 
 #[derive(Debug, Clone)]
 pub struct Banner<'a> {

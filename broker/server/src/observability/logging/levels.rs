@@ -5,7 +5,6 @@ use std::fmt;
 use std::str::FromStr;
 use std::sync::Arc;
 
-use ottla_observability::log_targets;
 use ottla_types::security::AUDIT_TARGET;
 use parking_lot::Mutex;
 use tracing::level_filters::LevelFilter;
@@ -112,15 +111,8 @@ impl Levels {
 }
 
 impl Directives {
-    pub(super) fn with_successors(&self) -> Targets {
-        let successors = log_targets::aliases()
-            .filter_map(|(former, successor)| Some((successor, *self.targets.get(former)?)));
-        // A later directive replaces an earlier one for the same target.
-        Targets::new().with_default(self.base).with_targets(successors).with_targets(self.targets.clone())
-    }
-
     fn filter(&self) -> Filter {
-        let targets = self.with_successors();
+        let targets = Targets::new().with_default(self.base).with_targets(self.targets.clone());
         let highest = self.targets.values().copied().fold(self.base.max(LevelFilter::INFO), Ord::max);
         let predicate: Predicate = Box::new(move |line| {
             targets.would_enable(line.target(), line.level()) || super::audit_lines::is_mandatory(line)

@@ -21,7 +21,7 @@ use tracing_subscriber::layer::{Layered, SubscriberExt};
 use tracing_subscriber::util::SubscriberInitExt;
 use tracing_subscriber::{Layer, Registry, fmt, reload};
 
-use crate::config::{AuditConfig, LogFormat};
+use ottla_node::config::{AuditConfig, LogFormat};
 use rotating_file::RotatingFile;
 
 type Filtered = Layered<reload::Layer<levels::Filter, Registry>, Registry>;

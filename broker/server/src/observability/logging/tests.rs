@@ -5,7 +5,7 @@ use parking_lot::Mutex;
 use tracing_subscriber::fmt::MakeWriter;
 
 use super::*;
-use crate::config::{BrokerConfig, Sources};
+use ottla_node::config::{BrokerConfig, Sources};
 
 #[derive(Clone, Default)]
 struct Lines(Arc<Mutex<Vec<u8>>>);
@@ -58,32 +58,6 @@ fn levels_change_while_logs_are_written() {
         assert!(lines.take().contains("shown"));
         assert_eq!(levels.targets().get("root").map(String::as_str), Some("debug"));
     });
-}
-
-#[test]
-fn each_former_target_sets_the_level_of_its_successors() {
-    for (former, successor) in ottla_observability::log_targets::aliases() {
-        let directives: super::levels::Directives = format!("off,{former}=debug").parse().unwrap();
-        let is_enabled = |level| directives.with_successors().would_enable(successor, &level);
-        assert!(is_enabled(tracing::Level::DEBUG) && !is_enabled(tracing::Level::TRACE), "{former}");
-    }
-}
-
-#[test]
-fn the_most_specific_of_former_and_current_targets_applies() {
-    for (directives, is_shown) in [
-        ("ottla_server::handlers=off", false),
-        ("ottla_server::handlers=off,ottla_server::api=info", true),
-        ("ottla_server::handlers=off,ottla_server::api::records=info", true),
-        ("ottla_server::handlers=off,ottla_server::handlers::fetch=info", true),
-        ("ottla_server::api=off,ottla_server::handlers::fetch=info", true),
-        ("ottla_server::handlers::produce=off", true),
-    ] {
-        with_logs(LogFormat::Text, directives, |_, lines| {
-            tracing::info!(target: "ottla_server::api::records::fetch", "shown");
-            assert_eq!(lines.take().contains("shown"), is_shown, "{directives}");
-        });
-    }
 }
 
 #[test]

@@ -4,7 +4,7 @@
 use super::ledger::{Ledger, contains, is_reset};
 use crate::coverage::Path;
 use crate::records::{Record, RecordId};
-use ottla_core::metadata::record::MirrorPartition;
+use ottla_metadata::record::MirrorPartition;
 use ottla_records::control::Marker;
 
 /// Checks a partition at the moment at which it becomes `STOPPED`. Returns the counted path of the stop.

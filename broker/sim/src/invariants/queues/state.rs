@@ -5,13 +5,13 @@
 use super::{Verdict, deliverable};
 use crate::history::{History, PartitionHistory};
 use crate::records::Record;
-use ottla_core::share::{self, RecordState, Removed, SchedulePosition, Update};
+use ottla_queues_core::{RecordState, Removed, SchedulePosition, Update};
 use ottla_records::RecordBatch;
 use ottla_types::{LeaderEpoch, Offset, TimestampMs, TopicIdPartition};
 use std::collections::{BTreeMap, BTreeSet};
 
 /// The records of a partition of `__share_group_state` that are appended and not committed yet.
-pub type Writes = BTreeMap<(LeaderEpoch, Offset), share::Record>;
+pub type Writes = BTreeMap<(LeaderEpoch, Offset), ottla_queues_core::Record>;
 
 #[derive(Debug, Default)]
 pub(super) struct Stored {
@@ -77,7 +77,8 @@ impl Stored {
 
 pub fn observe_appended(writes: &mut Writes, epoch: LeaderEpoch, base_offset: Offset, batch: &RecordBatch) {
     for (offset, record) in (base_offset..).zip(batch.records(1 << 20).into_iter().flatten().flatten()) {
-        let write = share::Record::decode(&record.key.unwrap_or_default(), record.value.as_deref());
+        let write =
+            ottla_queues_core::Record::decode(&record.key.unwrap_or_default(), record.value.as_deref());
         writes.insert((epoch, offset), write.expect("a record of share state is malformed"));
     }
 }
@@ -85,13 +86,13 @@ pub fn observe_appended(writes: &mut Writes, epoch: LeaderEpoch, base_offset: Of
 pub fn observe_committed(history: &mut History, id: TopicIdPartition, record: Record) {
     match history.partition(id).share_writes.remove(&(record.epoch, record.offset)) {
         None => {}
-        Some(share::Record::Update(key, _, Some(update))) => {
+        Some(ottla_queues_core::Record::Update(key, _, Some(update))) => {
             tracing::debug!(key.id.partition, ?update, "committed share state");
             let partition = history.partition(key.id);
             advance(partition, partition.queue.stored.version + 1, update.leader_epoch);
             apply(partition, &update);
         }
-        Some(share::Record::Snapshot(key, Some(snapshot))) => {
+        Some(ottla_queues_core::Record::Snapshot(key, Some(snapshot))) => {
             let partition = history.partition(key.id);
             partition.queue.stored.records.clear();
             advance(partition, snapshot.version.number, snapshot.state.leader_epoch);

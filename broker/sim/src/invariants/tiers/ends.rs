@@ -4,7 +4,7 @@
 
 use crate::coverage::Path;
 use crate::history::History;
-use ottla_core::metadata::Image;
+use ottla_metadata::Image;
 
 pub fn observe(history: &mut History, before: &Image) {
     for (id, partition) in &mut history.partitions {

@@ -5,8 +5,8 @@ pub mod manifests;
 pub mod replicas;
 
 use crate::history::History;
-use ottla_tier::manifest::{Entry, Manifest};
-use ottla_tier::{MemoryBucket, names};
+use ottla_bucket::manifest::{Entry, Manifest};
+use ottla_bucket::{MemoryBucket, names};
 use ottla_types::{BrokerId, LeaderEpoch, Offset, TopicIdPartition};
 use std::collections::BTreeMap;
 

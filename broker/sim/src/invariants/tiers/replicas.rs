@@ -5,7 +5,7 @@ use crate::coverage::{Coverage, Path};
 use crate::history::{History, PartitionHistory};
 use crate::scenario::{RetentionLimits, Scenario};
 use crate::workload::TRIMMED_TOPIC;
-use ottla_server::process::Clock;
+use ottla_node::process::Clock;
 use ottla_storage::Log;
 use ottla_types::{BrokerId, Offset};
 

@@ -6,7 +6,7 @@ use crate::workload::session::{MAIN_TOPIC, TRIMMED_TOPIC, sleep_ms};
 use kafka_protocol::messages::IncrementalAlterConfigsRequest;
 use kafka_protocol::messages::incremental_alter_configs_request::{AlterConfigsResource, AlterableConfig};
 use ottla_client::{Admin, AlterOp, ConfigResource};
-use ottla_core::metadata::{Image, PartitionImage};
+use ottla_metadata::{Image, PartitionImage};
 use ottla_types::{BrokerId, TopicPartition, tier};
 use rand::seq::SliceRandom;
 use rand::{random_bool, random_range, rng};

@@ -15,7 +15,7 @@ use kafka_protocol::messages::{
     InitProducerIdRequest, TxnOffsetCommitRequest,
 };
 use kafka_protocol::protocol::Request;
-use ottla_core::metadata::feature::TRANSACTION_VERSION;
+use ottla_metadata::feature::TRANSACTION_VERSION;
 use ottla_protocol::RequestBody;
 use ottla_records::control::Marker;
 use ottla_types::{ErrorCode, Offset, ProducerIdAndEpoch};

@@ -16,7 +16,7 @@ use crate::observed::{
     BrokerView, BrokersView, ClaimView, Observed, PartitionView, PermitScope, PodView, ServiceView,
     StatefulSetView, VolumeUsage,
 };
-use ottla_core::metadata::feature::MOVE_PLANS;
+use ottla_metadata::feature::MOVE_PLANS;
 use std::collections::{BTreeMap, BTreeSet};
 
 /// In-sync replicas that each partition of the model must keep if it can.

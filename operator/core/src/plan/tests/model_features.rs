@@ -6,7 +6,7 @@ use crate::observed::ImageCheckView;
 use k8s_openapi::api::core::v1::Pod;
 use k8s_openapi::jiff::Timestamp;
 use kube::ResourceExt;
-use ottla_core::metadata::feature::METADATA_VERSION;
+use ottla_metadata::feature::METADATA_VERSION;
 
 /// The highest metadata version of an image. The default image is the older one.
 pub(super) fn supported(image: &str) -> i32 {

@@ -2,7 +2,7 @@
 
 use super::model::MIN_INSYNC;
 use crate::observed::{NodeRack, PartitionView, PodView, TopicRulesView};
-use ottla_core::metadata::feature::PLACEMENT;
+use ottla_metadata::feature::PLACEMENT;
 use ottla_types::tolerance::TopicRules;
 use std::collections::BTreeMap;
 

@@ -1,10 +1,10 @@
 //! Finds the partitions that this broker leads according to the metadata, but does not serve.
 
 use crate::api::services::Services;
-use crate::process::blocking;
-use crate::replicas::Partition;
-use ottla_core::diagnostics::Examples;
+use ottla_metadata::diagnostics::Examples;
+use ottla_node::process::blocking;
 use ottla_protocol::cluster_admin::BrokerReport;
+use ottla_replication::replicas::Partition;
 use ottla_types::{OFFSETS_TOPIC, SHARE_STATE_TOPIC, TRANSACTIONS_TOPIC, TopicIdPartition};
 use std::cmp::Reverse;
 use std::collections::BTreeMap;
@@ -35,7 +35,7 @@ pub fn add(report: &mut BrokerReport, broker: &Services, is_visible: impl Fn(&st
     report.metadata_offset = Some(image.offset());
     report.unreachable_brokers =
         broker.quorum_monitor.peers.data.unreachable().iter().map(|id| id.0).collect();
-    ottla_core::fail_point!("hide-unreachable-brokers", report.unreachable_brokers.clear());
+    ottla_types::fail_point!("hide-unreachable-brokers", report.unreachable_brokers.clear());
     report.unserved_partitions =
         causes.into_iter().map(|(cause, names)| (cause.to_owned(), names.to_string())).collect();
 }
@@ -110,9 +110,9 @@ fn check_replica(replica: &Partition) -> Result<(), &'static str> {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::replicas::Role;
-    use crate::replicas::test_leader::{TestLeader, marker};
     use ottla_records::control::Marker;
+    use ottla_replication::replicas::Role;
+    use ottla_replication::replicas::test_leader::{TestLeader, marker};
     use ottla_storage::{AppendOrigin, Verification};
     use ottla_types::{BrokerId, LeaderEpoch};
 

@@ -2,8 +2,8 @@
 
 use super::failed;
 use crate::api::Context;
-use crate::process::blocking;
-use ottla_core::controller::Request;
+use ottla_controller::Request;
+use ottla_node::process::blocking;
 use ottla_protocol::cluster_admin::AdminResponse;
 use ottla_types::ErrorCode;
 use ottla_types::acl::Operation;
@@ -37,5 +37,5 @@ pub async fn take(context: &Context, with_mirror_credentials: bool) -> AdminResp
     tracing::info!(principal = %context.connection.principal(), offset = image.offset(), "sending a metadata backup");
     let extent = if with_mirror_credentials { ", with the credentials of mirrors" } else { "" };
     context.audit_change("back up metadata", &format!("offset {}{extent}", image.offset()));
-    blocking::run_if(true, || AdminResponse::Backup(ottla_core::recovery::encode_backup(&image).into()))
+    blocking::run_if(true, || AdminResponse::Backup(ottla_metadata::recovery::encode_backup(&image).into()))
 }

@@ -2,8 +2,8 @@
 
 use super::{failed, move_plans, refused};
 use crate::api::Context;
-use ottla_core::balance::{Call, Outcome};
-use ottla_core::metadata::feature::{BALANCING, METADATA_VERSION};
+use ottla_controller::balance::{Call, Outcome};
+use ottla_metadata::feature::{BALANCING, METADATA_VERSION};
 use ottla_protocol::cluster_admin::AdminResponse;
 use ottla_types::ErrorCode;
 use ottla_types::balance::{Answer, Query};

@@ -1,7 +1,7 @@
 //! Closes the connections of one principal.
 
 use crate::api::Context;
-use crate::network::CloseReason;
+use ottla_node::network::CloseReason;
 use ottla_protocol::cluster_admin::{AdminResponse, Disconnected, MetadataState};
 use ottla_types::ErrorCode;
 use ottla_types::security::Principal;

@@ -2,13 +2,12 @@
 
 use super::refused;
 use crate::api::Context;
-use ottla_core::controller::ApiError;
-use ottla_core::metadata::feature::{METADATA_VERSION, MIRRORS};
-use ottla_core::mirror::not_found;
+use ottla_metadata::feature::{METADATA_VERSION, MIRRORS};
+use ottla_mirror_core::not_found;
 use ottla_protocol::cluster_admin::AdminResponse;
-use ottla_types::ErrorCode;
 use ottla_types::acl::Operation;
 use ottla_types::mirror::{HandoverMode, HandoverRequest, MirrorAction, MirrorRequest, MirrorResponse};
+use ottla_types::{ApiError, ErrorCode};
 
 pub(super) async fn handle(context: &Context, request: MirrorRequest) -> AdminResponse {
     // An administrator acts on all topics of a mirror, and so must see them.

@@ -16,12 +16,11 @@ mod tier;
 mod tolerance;
 
 use crate::api::Context;
-use crate::network::Response;
-use crate::process::blocking;
 use bytes::Bytes;
-use ottla_core::balance::Call;
-use ottla_core::controller::{self, MAX_PERMIT_MS, PermitReply, Reply, Request};
-use ottla_core::permit;
+use ottla_controller::balance::Call;
+use ottla_controller::{MAX_PERMIT_MS, PermitReply, Reply, Request, permit};
+use ottla_node::network::Response;
+use ottla_node::process::blocking;
 use ottla_protocol::cluster_admin::{
     self as wire, AdminRequest, AdminResponse, PermitDecision, PermitRequest, Reason, ReasonKind, Reasons,
 };
@@ -266,12 +265,12 @@ fn failed(code: ErrorCode, message: String) -> AdminResponse {
     AdminResponse::Failed { code: code.code(), message }
 }
 
-fn refused(error: controller::ApiError) -> AdminResponse {
+fn refused(error: ottla_types::ApiError) -> AdminResponse {
     failed(error.code, error.message.unwrap_or_else(|| error.code.to_string()))
 }
 
-fn acquire_command(request: &PermitRequest) -> controller::AcquirePermit {
-    controller::AcquirePermit {
+fn acquire_command(request: &PermitRequest) -> ottla_controller::AcquirePermit {
+    ottla_controller::AcquirePermit {
         broker: BrokerId(request.broker),
         broker_epoch: request.broker_epoch.map_or(BrokerEpoch::NONE, BrokerEpoch),
         duration_ms: request.duration_ms.min(MAX_RESERVATION_MS),

@@ -2,8 +2,8 @@
 
 use super::{failed, refused};
 use crate::api::Context;
-use ottla_core::controller::{Reply, Request};
-use ottla_core::metadata::feature::{METADATA_VERSION, MOVE_PLANS};
+use ottla_controller::{Reply, Request};
+use ottla_metadata::feature::{METADATA_VERSION, MOVE_PLANS};
 use ottla_protocol::cluster_admin::AdminResponse;
 use ottla_types::ErrorCode;
 

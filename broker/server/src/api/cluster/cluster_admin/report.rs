@@ -2,10 +2,10 @@
 
 use super::availability;
 use crate::api::Context;
-use crate::process::blocking;
-use crate::replicas::topic_settings::is_cleanup_paused;
-use ottla_core::diagnostics::Examples;
+use ottla_metadata::diagnostics::Examples;
+use ottla_node::process::blocking;
 use ottla_protocol::cluster_admin::{BrokerReport, MetadataState, RequestLimit};
+use ottla_replication::replicas::topic_settings::is_cleanup_paused;
 use ottla_types::acl::{Acl, Operation, Resource};
 use ottla_types::topic_key;
 use std::fmt::Display;

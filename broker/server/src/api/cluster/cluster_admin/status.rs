@@ -1,9 +1,9 @@
 //! Builds the cluster status from the metadata image and the controller's broker sessions.
 
-use crate::metadata::QuorumLeader;
-use ottla_core::controller::BrokerSession;
-use ottla_core::diagnostics::{Examples, PartitionHealth};
-use ottla_core::metadata::{BrokerImage, Image, PartitionImage, StaticSettings};
+use ottla_controller::BrokerSession;
+use ottla_metadata::diagnostics::{Examples, PartitionHealth};
+use ottla_metadata::{BrokerImage, Image, PartitionImage, StaticSettings};
+use ottla_node::metadata::QuorumLeader;
 use ottla_protocol::cluster_admin::{
     BrokerStatus, ClusterStatus, HeldPermit, PartitionCounts, PartitionExamples,
 };

@@ -1,10 +1,10 @@
 //! Answers the requests about the cluster's tolerance from this broker's image.
 
 use crate::api::Context;
-use crate::process::blocking;
-use ottla_core::controller::BrokerSession;
-use ottla_core::metadata::Image;
-use ottla_core::tolerance::{self, Layout};
+use ottla_controller::BrokerSession;
+use ottla_metadata::Image;
+use ottla_metadata::tolerance::{self, Layout};
+use ottla_node::process::blocking;
 use ottla_protocol::cluster_admin::AdminResponse;
 
 /// From this size on, a pass over the partitions takes too long for a network thread.

@@ -10,12 +10,12 @@ mod subscription;
 pub use request::FetchRequest;
 
 use crate::api::Context;
-use crate::network::Response;
-use crate::replicas::fetch::FetchLimits;
-use crate::replicas::read::{CachePriority, ReadRequest, ReadResult, Reader};
 use consumer::ConsumerFetch;
 use follower::FollowerFetch;
-use ottla_core::fetch_session::{FetchPartition, NO_SESSION, TopicRef};
+use ottla_node::network::Response;
+use ottla_replication::replicas::fetch::FetchLimits;
+use ottla_replication::replicas::read::{CachePriority, ReadRequest, ReadResult, Reader};
+use ottla_replication_core::fetch_session::{FetchPartition, NO_SESSION, TopicRef};
 use ottla_runtime::{beat, clock};
 use ottla_types::ErrorCode;
 use ottla_types::limits::TOPIC_NAME_CHARS;
@@ -114,7 +114,7 @@ fn read_request(
     position: &FetchPartition,
     any_replica: bool,
 ) -> ReadRequest {
-    let is_console = context.client_id == crate::console::CLIENT_ID;
+    let is_console = context.client_id == ottla_access::gateway::CLIENT_ID;
     ReadRequest {
         reader,
         fetch_offset: position.fetch_offset,

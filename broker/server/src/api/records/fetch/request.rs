@@ -2,10 +2,10 @@
 
 use bytes::Bytes;
 use kafka_protocol::messages as m;
-use ottla_core::fetch_session::{FetchPartition, PartitionKey, SessionHeader, TopicRef};
 use ottla_protocol::ApiKey;
 use ottla_protocol::fetch_response::PartitionData;
 use ottla_protocol::wire::{Reader, WireError, lossy_string};
+use ottla_replication_core::fetch_session::{FetchPartition, PartitionKey, SessionHeader, TopicRef};
 use ottla_types::{BrokerEpoch, BrokerId, LeaderEpoch, TopicId};
 use smallvec::SmallVec;
 use std::sync::Arc;

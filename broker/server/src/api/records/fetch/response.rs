@@ -5,20 +5,20 @@ use super::request::FetchRequest;
 use super::subscription::Slot;
 use crate::api::Context;
 use crate::api::leader_hint::{LeaderHint, endpoints};
-use crate::network::{Part, Parts, Response};
-use crate::replicas::read::{ReadResult, Reader};
 use bytes::Bytes;
-use ottla_core::fetch_session::{Context as Session, NO_SESSION, PartitionKey, PartitionResponse, TopicRef};
+use ottla_node::network::{Part, Parts, Response};
 use ottla_protocol::StrBytes;
 use ottla_protocol::fetch_response::{
     AbortedTransaction, EpochEnd, FetchResponse, Frame, LeaderAndEpoch, PartitionData, Records, TopicData,
     encode,
 };
+use ottla_replication::replicas::read::{ReadResult, Reader};
+use ottla_replication_core::fetch_session::{
+    Context as Session, NO_SESSION, PartitionKey, PartitionResponse, TopicRef,
+};
 use ottla_types::{BrokerId, ErrorCode, TopicIdPartition};
 use std::sync::atomic::Ordering::Relaxed;
 
-/// The log target by which filters select refused requests.
-const REFUSAL_TARGET: &str = "ottla_server::api::records::fetch::follower";
 const LEADER_HINTS_FROM: i16 = 12;
 const NODE_ENDPOINTS_FROM: i16 = 16;
 /// Up to this size, copying records into the frame costs less than sending them as a part of their own.
@@ -140,7 +140,7 @@ impl Draft {
 
 /// Fails every requested partition with `error`, leaving the session unchanged.
 pub(super) fn refuse_partitions(context: &Context, request: &FetchRequest, error: ErrorCode) -> Response {
-    tracing::debug!(target: REFUSAL_TARGET, peer = %context.peer, client = context.client_id, ?error, "rejected a fetch request");
+    tracing::debug!(peer = %context.peer, client = context.client_id, ?error, "rejected a fetch request");
     let mut draft = Draft::default();
     for (key, _) in &request.partitions {
         draft.topic(&key.topic).partitions.push(PartitionData::empty(key.partition, error));

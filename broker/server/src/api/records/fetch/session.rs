@@ -2,8 +2,8 @@
 
 use super::request::{FetchRequest, TOPIC_IDS_FROM};
 use crate::api::Context;
-use crate::replicas::read::Reader;
-use ottla_core::fetch_session::{Context as Session, FetchClient, Kind, NO_SESSION, OpenResult};
+use ottla_replication::replicas::read::Reader;
+use ottla_replication_core::fetch_session::{Context as Session, FetchClient, Kind, NO_SESSION, OpenResult};
 use ottla_types::ErrorCode;
 
 /// A session that serves a request. It is closed if the request is cancelled.

@@ -2,13 +2,13 @@
 //! subscription to its changes. A request therefore costs only as much as has changed.
 
 use crate::api::Context;
-use crate::replicas::fetch::Place;
-use crate::replicas::read::Reader;
-use crate::replicas::ready::{News, Ready, Ticket};
-use crate::replicas::{Partition, Topic};
-use ottla_core::fetch_session::{Context as Session, Named, PartitionKey, TopicRef};
-use ottla_core::metadata::Image;
+use ottla_metadata::Image;
 use ottla_protocol::fetch_response::Tiered;
+use ottla_replication::replicas::fetch::Place;
+use ottla_replication::replicas::read::Reader;
+use ottla_replication::replicas::ready::{News, Ready, Ticket};
+use ottla_replication::replicas::{Partition, Topic};
+use ottla_replication_core::fetch_session::{Context as Session, Named, PartitionKey, TopicRef};
 use ottla_runtime::clock;
 use ottla_types::{ErrorCode, LeaderEpoch, Offset};
 use std::future::poll_fn;

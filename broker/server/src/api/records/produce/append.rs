@@ -2,17 +2,16 @@
 
 use super::{TOPIC_IDS_FROM, failed, refuse_topic, topic_response, transaction, validation};
 use crate::api::Context;
-use crate::replicas::{AppendInfo, AppendOptions, Partition, ProduceFailed, Topic, Wait};
 use bytes::Bytes;
 use kafka_protocol::messages::produce_response::{PartitionProduceResponse, TopicProduceResponse};
-use ottla_core::group::Timestamps;
 use ottla_protocol::StrBytes;
 use ottla_protocol::produce_request::{ProduceRequest, TopicRecords};
 use ottla_records::Compression;
 use ottla_records::validate::{self, Validated};
+use ottla_replication::replicas::{AppendInfo, AppendOptions, Partition, ProduceFailed, Topic, Wait};
 use ottla_runtime::clock;
 use ottla_storage::{AppendError, AppendOrigin, Verification, VerificationGuard};
-use ottla_types::{ErrorCode, TopicId, is_internal_topic};
+use ottla_types::{ErrorCode, Timestamps, TopicId, is_internal_topic};
 use smallvec::SmallVec;
 use std::future::poll_fn;
 use std::sync::Arc;

@@ -7,16 +7,16 @@ use self::append::Appends;
 use crate::api::Context;
 use crate::api::admission::ELEMENT_BYTES;
 use crate::api::leader_hint::{LeaderHint, endpoints};
-use crate::disk::DirActivity;
-use crate::network::{Response, STUCK_WRITE};
-use crate::replicas::ProduceFailed;
 use kafka_protocol::messages::produce_response::{
     BatchIndexAndErrorMessage, LeaderIdAndEpoch, NodeEndpoint, PartitionProduceResponse, TopicProduceResponse,
 };
 use kafka_protocol::messages::{BrokerId as WireBrokerId, ProduceResponse, TopicName};
+use ottla_node::disk::DirActivity;
+use ottla_node::network::{Response, STUCK_WRITE};
 use ottla_protocol::StrBytes;
 use ottla_protocol::produce_request::{ProduceRequest, TopicRecords};
 use ottla_records::validate::ProduceError;
+use ottla_replication::replicas::ProduceFailed;
 use ottla_runtime::clock;
 use ottla_types::acl::{Operation, Resource};
 use ottla_types::{ErrorCode, TopicId, TopicIdPartition};

@@ -3,11 +3,11 @@
 
 use super::append::{Appends, UnverifiedBatch};
 use crate::api::Context;
-use crate::replicas::ProduceFailed;
-use ottla_core::transaction::PartitionsRequest;
 use ottla_protocol::ProduceRequest;
 use ottla_records::{BatchHeader, BatchSummary};
+use ottla_replication::replicas::ProduceFailed;
 use ottla_storage::Verification;
+use ottla_transactions_core::PartitionsRequest;
 use ottla_types::{ErrorCode, ProducerIdAndEpoch, TopicPartition, TransactionVersion};
 
 /// From this version on, the leader adds the partition to the transaction instead of the client.

@@ -7,7 +7,7 @@ use crate::system::now_ms;
 use crate::workload::mirror::Stage;
 use crate::workload::mirror::link::MIRROR;
 use ottla_client::Admin;
-use ottla_core::metadata::Image;
+use ottla_metadata::Image;
 use ottla_types::acl::{Acl, Operation, Resource};
 use rand::random_bool;
 use std::collections::BTreeSet;

@@ -1,0 +1,115 @@
+//! Validates the settings of share groups and dead-letter topics beyond their types.
+
+use super::topics::names;
+use super::validate_configs::invalid;
+use ottla_metadata::feature::{DEAD_LETTERS, JOB_QUEUES, SHARE_GROUPS, SHARE_VERSION};
+use ottla_metadata::{Image, StaticSettings};
+use ottla_queues_core::{Filter, OffsetReset, dead_letter};
+use ottla_types::share::{
+    DEAD_LETTER_TOPIC, FILTER, GROUP_HEADER_ENABLE, JOB_RULES, KEY_ORDER, MAX_IN_FLIGHT, PAUSED, PREFETCH,
+    TOPICS, UNFINISHED_BYTES, topic_names,
+};
+use ottla_types::{ApiError, BrokerId, broker_key, is_internal_topic};
+use std::collections::BTreeMap;
+
+const MAX_DECLARED_TOPICS: usize = 100;
+const LOCK: &str = "share.record.lock.duration.ms";
+const MAX_LOCK: &str = "group.share.max.record.lock.duration.ms";
+/// The default of [`MAX_LOCK`] in 0.4.0, whose brokers would shorten a longer lock.
+const FORMER_MAX_LOCK_MS: i64 = 60_000;
+
+fn required_level(file: &StaticSettings, key: &str, value: &str) -> i32 {
+    match key {
+        TOPICS
+        | JOB_RULES
+        | PREFETCH
+        | MAX_IN_FLIGHT
+        | PAUSED
+        | KEY_ORDER
+        | FILTER
+        | UNFINISHED_BYTES
+        | GROUP_HEADER_ENABLE
+        | MAX_LOCK
+        | "group.share.min.record.lock.duration.ms" => JOB_QUEUES,
+        LOCK if !file.contains_key(MAX_LOCK)
+            && value.trim().parse().is_ok_and(|ms: i64| ms > FORMER_MAX_LOCK_MS) =>
+        {
+            JOB_QUEUES
+        }
+        _ if key.starts_with("errors.deadletterqueue.") => DEAD_LETTERS,
+        _ if key.starts_with("ottla.share.") || key.starts_with("ottla.delivery.") => SHARE_GROUPS,
+        _ => 0,
+    }
+}
+
+/// Checks a new value of any setting. Older brokers do not know some keys, so these need a feature level.
+pub(super) fn check(image: &Image, file: &StaticSettings, key: &str, value: &str) -> Result<(), ApiError> {
+    let level = required_level(file, key, value);
+    if image.feature(SHARE_VERSION) < level {
+        return Err(invalid(format!(
+            "{key} requires {SHARE_VERSION} {level}. Once all brokers are upgraded, run \
+             `ottla cluster features --set {SHARE_VERSION}={level}`."
+        )));
+    }
+    match (key, value.trim()) {
+        ("share.auto.offset.reset", value) if OffsetReset::parse(value).is_none() => {
+            Err(invalid(format!("{key} must be latest, earliest or by_duration:PnDTnHnMnS, not {value}")))
+        }
+        (DEAD_LETTER_TOPIC, name) if !name.is_empty() => check_topic_name(image, file, name),
+        (FILTER, text) => {
+            Filter::parse(text).map(drop).map_err(|error| invalid(format!("{FILTER}: {error}")))
+        }
+        (TOPICS, list) => check_declared_topics(list),
+        _ => Ok(()),
+    }
+}
+
+fn check_declared_topics(list: &str) -> Result<(), ApiError> {
+    if topic_names(list).count() > MAX_DECLARED_TOPICS {
+        return Err(invalid(format!("{TOPICS} can name at most {MAX_DECLARED_TOPICS} topics")));
+    }
+    for name in topic_names(list) {
+        if is_internal_topic(name) {
+            return Err(invalid(format!("{TOPICS} must not name the internal topic {name}")));
+        }
+        names::check(name)
+            .map_err(|error| invalid(format!("{TOPICS}: {}", error.message.unwrap_or_default())))?;
+    }
+    Ok(())
+}
+
+/// A declared queue needs a dead-letter topic that works. Other groups may name theirs before it exists, and a topic
+/// that has become unusable does not prevent other changes, such as a pause.
+pub(super) fn check_queue(
+    image: &Image,
+    file: &StaticSettings,
+    before: &BTreeMap<String, String>,
+    after: &BTreeMap<String, String>,
+) -> Result<(), ApiError> {
+    let text = |key| after.get(key).map_or("", |value| value.trim());
+    let letters = text(DEAD_LETTER_TOPIC);
+    let is_unchanged = [TOPICS, DEAD_LETTER_TOPIC].iter().all(|key| before.get(*key) == after.get(*key));
+    if is_unchanged || letters.is_empty() || text(TOPICS).is_empty() {
+        return Ok(());
+    }
+    if topic_names(text(TOPICS)).any(|name| name == letters) {
+        return Err(invalid(format!("{DEAD_LETTER_TOPIC} must not be one of {TOPICS}")));
+    }
+    dead_letter::check_topic(image, file, letters)
+        .map_err(|reason| invalid(format!("{DEAD_LETTER_TOPIC} cannot be {letters}: {reason}")))
+}
+
+fn check_topic_name(image: &Image, file: &StaticSettings, name: &str) -> Result<(), ApiError> {
+    let prefix: String =
+        image.broker_config(broker_key!("errors.deadletterqueue.topic.name.prefix"), BrokerId::NONE, file);
+    if name.starts_with("__") {
+        return Err(invalid(format!("{DEAD_LETTER_TOPIC} must not start with __")));
+    }
+    if !name.starts_with(&prefix) {
+        return Err(invalid(format!(
+            "{DEAD_LETTER_TOPIC} must start with {prefix} (errors.deadletterqueue.topic.name.prefix)"
+        )));
+    }
+    names::check(name)
+        .map_err(|error| invalid(format!("{DEAD_LETTER_TOPIC}: {}", error.message.unwrap_or_default())))
+}

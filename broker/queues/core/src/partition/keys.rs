@@ -1,0 +1,180 @@
+//! The order per key: of the unfinished records of a key, only the first may be delivered.
+//!
+//! Nothing is stored. A leader reads the keys from the log, from the first unfinished record up to a limit. Two keys
+//! with the same hash wait for each other, which keeps the order of both.
+//!
+//! Invariant: a finished record holds back its key until that is stored. The next leader could otherwise deliver it
+//! again after its successor.
+
+use super::ranges::ALL;
+use super::{Attempts, SharePartition, Wait};
+use crate::{Log, Lookup};
+use ottla_types::{Offset, fail_point};
+use rangemap::RangeSet;
+use std::collections::{BTreeMap, BTreeSet};
+use std::ops::Range;
+
+/// A run is a range of unfinished records with one key. No further keys are read at this many runs,
+pub(super) const MAX_RUNS: usize = 16_384;
+/// nor once the group uses this percentage of the free memory, unless there are very few.
+const MEMORY_PERCENT: usize = 100;
+const GUARANTEED_RUNS: usize = 16;
+const RUN_BYTES: usize = 80;
+
+#[derive(Debug, Default)]
+pub(super) struct Keys {
+    /// The keys from this offset on have not been read, so those records cannot be delivered yet.
+    pub end_offset: Offset,
+    /// The end and the key of each run, by its start.
+    runs: BTreeMap<Offset, (Offset, u64)>,
+    starts_by_key: BTreeSet<(u64, Offset)>,
+    /// The records that have finished since the last write began, and those in that write.
+    pub unwritten: RangeSet<Offset>,
+    pub unconfirmed: RangeSet<Offset>,
+}
+
+impl Keys {
+    pub fn memory_bytes(&self) -> usize {
+        self.runs.len() * RUN_BYTES
+    }
+
+    fn first_of(&self, key: u64) -> Option<Offset> {
+        self.starts_by_key.range((key, 0)..=(key, Offset::MAX)).next().map(|(_, start)| *start)
+    }
+
+    fn insert(&mut self, run: Range<Offset>, key: u64) {
+        if !run.is_empty() {
+            self.runs.insert(run.start, (run.end, key));
+            self.starts_by_key.insert((key, run.start));
+        }
+    }
+
+    fn push(&mut self, offset: Offset, key: u64) {
+        match self.runs.values_mut().next_back() {
+            Some((end, last_key)) if (*end, *last_key) == (offset, key) => *end += 1,
+            _ => self.insert(offset..offset + 1, key),
+        }
+    }
+
+    /// The whole runs that overlap `offsets`.
+    fn overlapping(&self, offsets: &Range<Offset>) -> Vec<(Range<Offset>, u64)> {
+        let earlier = self.runs.range(..offsets.end).rev().map(|(&start, &(end, key))| (start..end, key));
+        earlier.take_while(|(run, _)| run.end > offsets.start).collect()
+    }
+
+    /// Returns the records that are now the first of these keys.
+    fn remove(&mut self, offsets: &Range<Offset>) -> Vec<Offset> {
+        let runs = self.overlapping(offsets);
+        for (run, key) in &runs {
+            self.runs.remove(&run.start);
+            self.starts_by_key.remove(&(*key, run.start));
+            self.insert(run.start..offsets.start, *key);
+            self.insert(offsets.end..run.end, *key);
+        }
+        runs.iter().filter_map(|(_, key)| self.first_of(*key)).collect()
+    }
+}
+
+impl SharePartition {
+    /// Makes records available, unless they are behind their keys.
+    pub(super) fn offer(&mut self, offsets: Range<Offset>, attempts: Attempts) {
+        self.available.insert(offsets.clone(), attempts);
+        self.block_followers(&offsets);
+    }
+
+    fn block_followers(&mut self, offsets: &Range<Offset>) {
+        fail_point!("ignore-key-order", return);
+        let Some(keys) = &self.keys else { return };
+        for (run, key) in keys.overlapping(offsets) {
+            let first_follower = run.start + i64::from(keys.first_of(key) == Some(run.start));
+            for (blocked, attempts) in self.available.take(first_follower..run.end, |_| true) {
+                self.behind_key.insert(blocked, attempts);
+            }
+        }
+    }
+
+    /// Reports that the last [`Self::take_update`] is stored.
+    pub fn handle_stored(&mut self) {
+        let Some(keys) = &mut self.keys else { return };
+        for finished in std::mem::take(&mut keys.unconfirmed) {
+            for first in keys.remove(&finished) {
+                for (offsets, attempts) in self.behind_key.take(first..first + 1, |_| true) {
+                    self.available.insert(offsets, attempts);
+                }
+            }
+        }
+        self.changed();
+    }
+
+    /// The keys are read again, if the group still keeps their order.
+    pub(super) fn forget_keys(&mut self) {
+        for (offsets, attempts) in self.behind_key.take(ALL, |_| true) {
+            self.available.insert(offsets, attempts);
+        }
+        let Keys { unwritten, unconfirmed, .. } = self.keys.take().unwrap_or_default();
+        self.keys = self.config.is_ordered.then(|| Keys { unwritten, unconfirmed, ..Keys::default() });
+    }
+
+    /// No record from this offset on can be delivered yet.
+    pub(super) fn deliverable_end(&self) -> Offset {
+        self.keys.as_ref().map_or(self.end_offset, |keys| keys.end_offset)
+    }
+
+    pub(super) fn has_room_for_keys(&self) -> bool {
+        let runs = self.keys.as_ref().map_or(0, |keys| keys.runs.len());
+        runs < GUARANTEED_RUNS || runs < MAX_RUNS && self.charge.account.may_grow(MEMORY_PERCENT)
+    }
+
+    /// The first offset from `offset` on that may hold back its key, apart from the schedule.
+    fn next_unfinished(&self, offset: Offset) -> Option<Offset> {
+        let keys = self.keys.as_ref()?;
+        let rest = offset..Offset::MAX;
+        let first_in =
+            |set: &RangeSet<Offset>| set.overlapping(&rest).next().map(|own| own.start.max(offset));
+        let firsts = [
+            self.available.first_from(offset),
+            self.acquired.first_from(offset),
+            self.delayed.first_from(offset),
+            first_in(&keys.unwritten),
+            first_in(&keys.unconfirmed),
+        ];
+        firsts.into_iter().flatten().min()
+    }
+
+    /// Reads the keys of the next examined batch with unfinished records.
+    pub(super) fn read_keys(&mut self, log: &mut impl Log) -> Result<(), Wait> {
+        let unread = self.deliverable_end();
+        let schedule = self.schedule.position();
+        let firsts =
+            [self.next_unfinished(unread), schedule.map(|position| position.first_offset.max(unread))];
+        let start = firsts.into_iter().flatten().fold(self.end_offset, Offset::min);
+        let mut found = Vec::new();
+        let mut end = self.end_offset;
+        if start < end {
+            let lookup = log.batch_at(start);
+            end = end.min(Wait::end_of(&lookup)?);
+            if let Lookup::Batch(batch) = lookup {
+                for record in batch.jobs(&(start..end)) {
+                    let is_scheduled = schedule.zip(record.deliver_at).is_some_and(|(position, at)| {
+                        record.offset >= position.first_offset && (at, record.offset) > position.cursor
+                    });
+                    if is_scheduled || self.next_unfinished(record.offset) == Some(record.offset) {
+                        found.extend(record.key_hash.map(|key| (record.offset, key)));
+                    }
+                }
+            }
+        }
+        let Some(keys) = &mut self.keys else { return Ok(()) };
+        if let Some(&(first_excess, _)) = found.get(MAX_RUNS) {
+            found.truncate(MAX_RUNS);
+            end = first_excess;
+        }
+        for (offset, key) in found {
+            keys.push(offset, key);
+        }
+        keys.end_offset = end;
+        self.block_followers(&(start..end));
+        self.update_charge();
+        Ok(())
+    }
+}

@@ -1,0 +1,375 @@
+//! The locks and delivery counts of one share-partition, at the partition's leader.
+//!
+//! Only unfinished records are tracked, as ranges, so a slow record costs one entry and holds up no other. A change
+//! takes effect at once. The driver writes [`SharePartition::take_update`] with one request in flight, repeats it
+//! until it succeeds, and only then confirms the acknowledgements in it.
+//!
+//! Invariants:
+//! - An offset below `end_offset` is available, behind its key, delayed, acquired, archiving, scheduled or finished,
+//!   and only one of these. A finished one stays so. The first three are *waiting*.
+//! - A job is finished only by an acknowledgement, or together with counting it as dead.
+//! - The stored state differs only in `dirty`, in the locks and in the start offset.
+
+mod acknowledge;
+mod acquire;
+mod census;
+mod examine;
+mod keys;
+mod locks;
+mod persist;
+mod ranges;
+mod removal;
+mod schedule;
+mod survey;
+
+pub use acknowledge::{Acknowledgement, OVERDUE_MS, SessionEnd};
+pub use acquire::Limits;
+pub use survey::SurveyStep;
+
+use super::config::Config;
+use super::log::{Log, Lookup};
+use super::memory::{Charge, RANGE_BYTES};
+use super::stored::{Cause, Origin, Removed};
+use census::Census;
+use keys::Keys;
+use locks::{Lock, Locks};
+use ottla_types::{Offset, TimestampMs, Timestamps};
+use rangemap::RangeSet;
+use ranges::{ALL, Ranges, len};
+use schedule::Schedule;
+use std::ops::Range;
+use survey::Survey;
+
+/// One call examines about this much of the log.
+const STEP_BYTES: usize = if cfg!(test) { 4 << 10 } else { 1 << 20 };
+/// The invariants are checked for share-partitions with at most this many ranges.
+const MAX_CHECKED_RANGES: usize = 64;
+
+/// The past deliveries of a record; see [`super::RecordState::Available`].
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
+struct Attempts {
+    count: i16,
+    interruptions: i8,
+}
+
+/// The reason why the share-partition cannot advance now.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+enum Wait {
+    /// The driver reports when the log can be read further.
+    Log,
+    /// Nothing reports the end of the obstacle.
+    Pause,
+}
+
+impl Wait {
+    /// The offset after the batch or the gap.
+    fn end_of(lookup: &Lookup) -> Result<Offset, Self> {
+        match lookup {
+            Lookup::Batch(batch) => Ok(batch.offsets().end),
+            Lookup::Deleted { end } | Lookup::Gap { end } => Ok(*end),
+            Lookup::Pending => Err(Self::Log),
+            Lookup::Failed => Err(Self::Pause),
+        }
+    }
+}
+
+/// Records that wait for their dead letters.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct DeadLetters {
+    pub offsets: Range<Offset>,
+    pub delivery_count: i16,
+    pub cause: Cause,
+}
+
+/// Numbers of records since the driver last took them.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
+pub struct Counters {
+    pub delivered: i64,
+    pub accepted: i64,
+    pub released: i64,
+    pub lock_expired: i64,
+    /// The index is a [`Cause`].
+    pub given_up: [i64; 4],
+}
+
+#[derive(Debug)]
+pub struct SharePartition {
+    config: Config,
+    origin: Origin,
+    /// The records from this offset on have not been examined.
+    end_offset: Offset,
+    /// The group may read the log up to this offset.
+    visible_end: Offset,
+    /// No record from this offset on is known to have been delivered.
+    delivered_end: Offset,
+    available: Ranges<Attempts>,
+    behind_key: Ranges<Attempts>,
+    delayed: Ranges<(Attempts, TimestampMs)>,
+    acquired: Locks,
+    /// The expired locks of waiting records that nobody has taken since, and of records that have succeeded.
+    overdue: Locks,
+    /// The values have the number of deliveries.
+    archiving: Ranges<(i16, Cause)>,
+    removed: Vec<Removed>,
+    schedule: Schedule,
+    /// Present if the group keeps the order per key.
+    keys: Option<Keys>,
+    census: Census,
+    survey: Survey,
+    dirty: RangeSet<Offset>,
+    /// Set if a field other than the ranges has to be written.
+    is_touched: bool,
+    dead: i64,
+    /// A lower bound of the deadlines in `acquired`, and of the times in `delayed`.
+    next_expiry_ms: u64,
+    next_retry_at: TimestampMs,
+    /// Nothing can be acquired before this time, unless something changes.
+    idle_until: TimestampMs,
+    /// The size of the last grant of retries that was not throttled.
+    retry_records: i64,
+    charge: Charge,
+    pub counters: Counters,
+}
+
+impl SharePartition {
+    #[must_use]
+    pub const fn config(&self) -> &Config {
+        &self.config
+    }
+
+    /// Removing the dead-letter topic archives the records that wait for it.
+    pub fn set_config(&mut self, config: Config) {
+        let selection = |config: &Config| {
+            let times = (config.reads_delay_headers, config.reads_ttl_headers, config.ttl_ms);
+            (config.selector.clone(), config.is_read_committed, config.is_ordered, times)
+        };
+        let has_same_jobs = selection(&config) == selection(&self.config);
+        self.config = config;
+        if !has_same_jobs {
+            self.read_again();
+        }
+        if self.config.dead_letter_topic.is_none() {
+            self.archive(ALL);
+            self.archive_removed(&self.removed.clone());
+        }
+        self.changed();
+    }
+
+    /// Forgets what was derived from the content of the unfinished records.
+    fn read_again(&mut self) {
+        self.forget_keys();
+        self.schedule.reload(self.end_offset);
+        self.doubt_records();
+    }
+
+    /// Whether a fetch would probably get a record. Unlike [`Self::may_have_records`], this needs no failed fetch.
+    #[must_use]
+    pub fn has_backlog(&self, now: Timestamps) -> bool {
+        let has_unread = self.deliverable_end() < self.visible_end && self.has_room_for_keys();
+        let has_due = self.next_due().is_some_and(|(at, _)| at <= now.wall_ms);
+        let has_records = self.next_offset() < self.deliverable_end() || has_unread || has_due;
+        has_records && !self.config.is_paused && self.may_have_records(now)
+    }
+
+    /// False if [`Self::acquire`] would find nothing for any member.
+    #[must_use]
+    pub const fn may_have_records(&self, now: Timestamps) -> bool {
+        now.wall_ms >= self.idle_until
+    }
+
+    /// The offset at which the next acquisition begins to look.
+    #[must_use]
+    pub fn next_offset(&self) -> Offset {
+        self.available.first_offset().unwrap_or(self.end_offset)
+    }
+
+    /// The monotonic time at which [`Self::handle_timeout`] is due, or records become so.
+    #[must_use]
+    pub fn poll_timeout(&self, now: Timestamps) -> u64 {
+        let at = if self.may_have_records(now) {
+            self.next_retry_at
+        } else {
+            self.next_retry_at.min(self.idle_until)
+        };
+        self.next_expiry_ms.min(now.now_ms.saturating_add_signed(at.saturating_sub(now.wall_ms)))
+    }
+
+    pub fn handle_timeout(&mut self, now: Timestamps) {
+        if now.now_ms >= self.next_expiry_ms {
+            self.expire_locks(now);
+            self.changed();
+        }
+        if now.wall_ms >= self.next_retry_at {
+            for (offsets, (attempts, _)) in self.delayed.take(ALL, |(_, at)| *at <= now.wall_ms) {
+                self.offer(offsets, attempts);
+            }
+            self.next_retry_at =
+                self.delayed.within(ALL).map(|(_, (_, at))| *at).min().unwrap_or(TimestampMs::MAX);
+            self.changed();
+        }
+    }
+
+    /// Shortens the retries that are more than their whole delay away, since the clock or the settings have changed.
+    pub fn limit_retries(&mut self, now: Timestamps) {
+        let is_late = |&(Attempts { count, .. }, at): &_| {
+            count > 0 && Some(at) > self.config.retry_at(count, now.wall_ms)
+        };
+        for (offsets, (attempts, _)) in self.delayed.take(ALL, is_late) {
+            self.delay(offsets, attempts, self.config.retry_at(attempts.count, now.wall_ms));
+        }
+        self.changed();
+    }
+
+    #[must_use]
+    pub fn needs_refill(&self) -> bool {
+        self.schedule.needs_refill()
+    }
+
+    /// Reads the times of further delayed records. Returns false if the log cannot be read now.
+    pub fn refill(&mut self, log: &mut impl Log) -> bool {
+        let has_read = self.schedule.refill(log, STEP_BYTES);
+        self.is_touched |= self.schedule.is_empty();
+        if let Some(lost) = self.schedule.lost.take() {
+            self.record_removal(lost);
+            self.forget_keys();
+            self.recount();
+        }
+        self.changed();
+        has_read
+    }
+
+    /// The records for which the driver must write dead letters, and then call [`Self::archive`].
+    pub fn dead_letters(&self) -> impl Iterator<Item = DeadLetters> {
+        self.archiving.within(ALL).map(|(offsets, &(delivery_count, cause))| DeadLetters {
+            offsets,
+            delivery_count,
+            cause,
+        })
+    }
+
+    pub fn archive(&mut self, offsets: Range<Offset>) {
+        for (offsets, _) in self.archiving.take(offsets, |_| true) {
+            self.dead += len(&offsets);
+            self.dirty.insert(offsets);
+        }
+        self.changed();
+    }
+
+    #[must_use]
+    pub const fn has_dead_letters(&self) -> bool {
+        self.archiving.records() > 0 || !self.removed.is_empty()
+    }
+
+    /// True while records await their acknowledgements or their dead letters.
+    #[must_use]
+    pub fn has_pending(&self) -> bool {
+        self.acquired.records() + self.overdue.records() > 0 || self.has_dead_letters()
+    }
+
+    const fn waiting_records(&self) -> i64 {
+        self.available.records() + self.behind_key.records() + self.delayed.records()
+    }
+
+    /// Removes the waiting records within `offsets`, and returns them in ascending order.
+    fn take_waiting(&mut self, offsets: Range<Offset>) -> Vec<(Range<Offset>, Attempts)> {
+        let mut taken = self.available.take(offsets.clone(), |_| true);
+        taken.extend(self.behind_key.take(offsets.clone(), |_| true));
+        taken.extend(
+            self.delayed.take(offsets, |_| true).into_iter().map(|(own, (attempts, _))| (own, attempts)),
+        );
+        taken.sort_unstable_by_key(|(own, _)| own.start);
+        taken
+    }
+
+    /// Follows the removal of records that will never be delivered again.
+    fn settle(&mut self, offsets: Range<Offset>) {
+        self.overdue.take(offsets.clone(), |lock| !lock.has_succeeded);
+        if let Some(keys) = &mut self.keys {
+            keys.unwritten.insert(offsets.clone());
+        }
+        self.dirty.insert(offsets);
+    }
+
+    fn delay(&mut self, offsets: Range<Offset>, attempts: Attempts, at: Option<TimestampMs>) {
+        self.sweep_if_skipped(&offsets);
+        self.dirty.insert(offsets.clone());
+        match at {
+            None => self.offer(offsets, attempts),
+            Some(at) => {
+                self.delayed.insert(offsets, (attempts, at));
+                self.next_retry_at = self.next_retry_at.min(at);
+            }
+        }
+    }
+
+    fn give_up(&mut self, offsets: Range<Offset>, count: i16, cause: Cause) {
+        self.counters.given_up[cause as usize] += len(&offsets);
+        self.settle(offsets.clone());
+        if self.config.dead_letter_topic.is_some()
+            && (cause != Cause::Expired || self.config.expires_to_dead_letters)
+        {
+            self.archiving.insert(offsets, (count, cause));
+        } else {
+            self.dead += len(&offsets);
+        }
+    }
+
+    /// Gives the lock a new deadline.
+    fn lock(&mut self, offsets: Range<Offset>, lock: Lock, now: Timestamps) {
+        // Rounding lets the locks of one moment expire in one pass.
+        let deadline_ms =
+            now.now_ms.saturating_add_signed(self.config.lock_duration_ms.into()).next_multiple_of(16);
+        self.next_expiry_ms = self.next_expiry_ms.min(deadline_ms);
+        self.acquired.insert(offsets, Lock { deadline_ms, ..lock });
+    }
+
+    /// The limit on keys bounds the ranges behind them, which are therefore left out.
+    fn ranges(&self) -> usize {
+        self.available.ranges() + self.acquired.ranges() + self.delayed.ranges() + self.archiving.ranges()
+    }
+
+    /// Ends every event, after which an acquisition may succeed again.
+    fn changed(&mut self) {
+        self.idle_until = TimestampMs::MIN;
+        self.update_charge();
+        if cfg!(debug_assertions) && self.ranges() + self.behind_key.ranges() <= MAX_CHECKED_RANGES {
+            self.check();
+        }
+    }
+
+    fn update_charge(&mut self) {
+        let ranges = self.ranges() + self.behind_key.ranges() + self.overdue.ranges() + self.dirty.len();
+        let key_bytes = self.keys.as_ref().map_or(0, Keys::memory_bytes);
+        self.charge.set(
+            ranges * RANGE_BYTES + key_bytes + self.schedule.memory_bytes() + self.census.memory_bytes(),
+        );
+    }
+
+    fn check(&self) {
+        let tracked = self.tracked(ALL);
+        assert!(tracked.is_sorted_by(|a, b| a.0.end <= b.0.start), "a record has two states");
+        assert!(
+            tracked.last().is_none_or(|(last, _)| last.end <= self.end_offset),
+            "a record is beyond the end"
+        );
+        assert!(self.deliverable_end() <= self.end_offset, "the keys are ahead of the records");
+        assert!(
+            self.overdue.within(ALL).all(|(offsets, _)| self.acquired.within(offsets).next().is_none()),
+            "a record has two owners"
+        );
+        let counted = self.waiting_records() + self.acquired.records() + self.archiving.records();
+        assert_eq!(
+            counted,
+            tracked.iter().map(|(offsets, _)| len(offsets)).sum::<i64>(),
+            "a record is counted twice"
+        );
+        assert!(
+            self.acquired.within(ALL).all(|(_, lock)| lock.deadline_ms >= self.next_expiry_ms),
+            "a lock has no timer"
+        );
+        assert!(
+            self.delayed.within(ALL).all(|(_, (_, at))| *at >= self.next_retry_at),
+            "a retry has no timer"
+        );
+    }
+}

@@ -1,0 +1,232 @@
+//! The calls that brokers make to each other for share groups, in place of Kafka's API keys 83 to 87.
+//!
+//! A PeerShare request has a list of calls as JSON. A call to this broker itself is made directly.
+
+use super::describe::Progress;
+use super::retention::StartOffsets;
+use super::{Dependencies, Queues};
+use base64::prelude::{BASE64_STANDARD, Engine};
+use bytes::Bytes;
+use futures::future::join_all;
+use ottla_coordinator::StateTopic;
+use ottla_coordinator::batcher::{Batcher, Exchange};
+use ottla_node::metadata::Metadata;
+use ottla_node::rpc::Peers;
+use ottla_node::rpc::plane::Lane;
+use ottla_protocol::ApiKey;
+use ottla_queues_core::dispatch::{Demand, Members, Notice};
+use ottla_queues_core::{Operation, Response, ShareKey, Snapshot};
+use ottla_types::{BrokerId, ErrorCode, Offset, TopicId, TopicIdPartition};
+use serde::{Deserialize, Serialize};
+use std::collections::BTreeSet;
+use std::sync::Arc;
+use std::time::Duration;
+use tokio::sync::oneshot;
+
+#[derive(Debug, Serialize, Deserialize)]
+pub enum Call {
+    /// To the share coordinator of the key.
+    State(ShareKey, Operation),
+    /// To the leader of the key's partition.
+    Describe(ShareKey),
+    /// To the leader of a dead-letter partition, with a batch in Base64.
+    DeadLetters(TopicIdPartition, String),
+    /// To the leader of the key's partition. This call and the following ones need `share.version` 3.
+    StartOfSubscription(ShareKey),
+    /// To all brokers, with the group and the sender.
+    Notice(Arc<str>, BrokerId, Notice),
+    /// To the coordinator of the group, with the sender.
+    Permits(Arc<str>, BrokerId, Demand),
+    /// To the coordinator of the group, with a member.
+    IsAlive(Arc<str>, Arc<str>),
+    /// To all share coordinators, the coordinators of redrives, and the followers of queues' topics.
+    StartOffsets(BTreeSet<TopicId>),
+}
+
+#[derive(Debug, Clone, Serialize, Deserialize)]
+pub enum Reply {
+    /// The call has no result, or the state does not exist.
+    Nothing,
+    State(Snapshot),
+    Progress(Progress),
+    Offset(Offset),
+    Busy(Members),
+    Permits(i64),
+    IsAlive(bool),
+    StartOffsets(StartOffsets),
+}
+
+type Outcome = Result<Reply, ErrorCode>;
+
+#[derive(Debug, Serialize, Deserialize)]
+pub struct Request<C = Call> {
+    pub cluster_id: String,
+    pub calls: Vec<C>,
+}
+
+/// One connection to each other broker. Each kind of call has its own, since one kind waits for another.
+#[derive(Debug)]
+pub(super) struct Remote {
+    metadata: Arc<Metadata>,
+    peers: Arc<Peers>,
+    lane: Lane,
+    timeout: Duration,
+}
+
+impl Remote {
+    pub fn new(broker: &Dependencies, lane: Lane, write_timeout: Duration) -> Self {
+        Self {
+            metadata: broker.metadata.clone(),
+            peers: broker.peers.clone(),
+            lane,
+            timeout: 2 * write_timeout,
+        }
+    }
+
+    async fn exchange(&self, to: BrokerId, calls: Vec<&Call>) -> Option<Vec<Outcome>> {
+        let (peers, request) =
+            (&self.peers, Request { cluster_id: self.peers.cluster_id()?.to_owned(), calls });
+        tokio::select! {
+            biased;
+            () = self.metadata.wait_until(|image| image.broker(to).is_none_or(|broker| broker.fenced)) => None,
+            replies = peers.exchange((&peers.data, self.lane), to, ApiKey::PeerShare, &request, self.timeout) => replies.ok(),
+        }
+    }
+}
+
+impl Exchange for Remote {
+    type Item = (Call, oneshot::Sender<Outcome>);
+    type Output = Outcome;
+
+    fn partition_count(_: &Self::Item) -> usize {
+        1
+    }
+
+    fn is_withdrawn((_, sender): &Self::Item) -> bool {
+        sender.is_closed()
+    }
+
+    async fn send(&self, to: BrokerId, items: &[Self::Item]) -> Option<Vec<Outcome>> {
+        self.exchange(to, items.iter().map(|(call, _)| call).collect()).await
+    }
+
+    fn complete((_, sender): Self::Item, results: Option<&[Outcome]>) {
+        if let Some([outcome]) = results {
+            let _ = sender.send(outcome.clone());
+        }
+    }
+}
+
+async fn batched(batcher: &Arc<Batcher<Remote>>, to: BrokerId, call: Call) -> Option<Outcome> {
+    let (sender, receiver) = oneshot::channel();
+    batcher.submit(to, (call, sender));
+    receiver.await.ok()
+}
+
+impl Queues {
+    /// Handles the calls of another broker concurrently.
+    pub async fn serve(self: &Arc<Self>, calls: Vec<Call>) -> Vec<Outcome> {
+        join_all(calls.into_iter().map(|call| self.serve_one(call))).await
+    }
+
+    async fn serve_one(self: &Arc<Self>, call: Call) -> Outcome {
+        Ok(match call {
+            Call::State(key, operation) => {
+                self.coordinate(&key, operation).await?.map_or(Reply::Nothing, Reply::State)
+            }
+            Call::Describe(key) => self.describe_led(&key).await?.map_or(Reply::Nothing, Reply::Progress),
+            Call::DeadLetters(id, text) => {
+                let batch = BASE64_STANDARD.decode(text).map_err(|_| ErrorCode::InvalidRequest)?;
+                self.append_dead_letters(id, batch.into()).await.map(|()| Reply::Nothing)?
+            }
+            other => self.answer(other).await?,
+        })
+    }
+
+    async fn answer(self: &Arc<Self>, call: Call) -> Outcome {
+        match call {
+            Call::StartOfSubscription(key) => self.start_of_subscription(&key).map(Reply::Offset),
+            Call::Notice(group, from, notice) => Ok(Reply::Busy(self.handle_notice(&group, from, notice))),
+            Call::Permits(group, from, demand) => {
+                self.grant_permits(&group, from, demand).map(Reply::Permits)
+            }
+            Call::IsAlive(group, member) => self.is_alive(&group, &member).await.map(Reply::IsAlive),
+            Call::StartOffsets(topics) => self.start_offsets(&topics).await.map(Reply::StartOffsets),
+            Call::State(..) | Call::Describe(_) | Call::DeadLetters(..) => Err(ErrorCode::InvalidRequest),
+        }
+    }
+
+    /// Makes one of the calls of `share.version` 3, which are answered from memory.
+    pub(super) async fn ask(self: &Arc<Self>, to: BrokerId, call: Call) -> Outcome {
+        if to == self.broker.config.node_id {
+            return self.answer(call).await;
+        }
+        batched(&self.to_brokers, to, call).await.ok_or(ErrorCode::NetworkException)?
+    }
+
+    /// Returns `None` if the partition's leader cannot tell now.
+    pub(super) async fn ask_for_start(self: &Arc<Self>, key: ShareKey) -> Option<Offset> {
+        let leader = self.other_leader(key.id).ok().filter(|_| self.has_job_queues())?;
+        match self.ask(leader.unwrap_or(self.broker.config.node_id), Call::StartOfSubscription(key)).await {
+            Ok(Reply::Offset(offset)) => Some(offset),
+            _ => None,
+        }
+    }
+
+    pub(super) async fn call_coordinator(&self, key: &ShareKey, operation: Operation) -> Response {
+        let to = StateTopic::SHARES.coordinator_of(&self.broker.metadata.image(), &key.to_string())?;
+        if to == self.broker.config.node_id {
+            return self.coordinate(key, operation).await;
+        }
+        let outcome = batched(&self.to_coordinators, to, Call::State(key.clone(), operation)).await;
+        Ok(if let Reply::State(snapshot) = outcome.ok_or(ErrorCode::CoordinatorNotAvailable)?? {
+            Some(snapshot)
+        } else {
+            None
+        })
+    }
+
+    /// Returns `None` if this broker leads the partition.
+    fn other_leader(&self, id: TopicIdPartition) -> Result<Option<BrokerId>, ErrorCode> {
+        match self.broker.metadata.image().partition(id).ok_or(ErrorCode::UnknownTopicOrPartition)?.leader {
+            BrokerId::NONE => Err(ErrorCode::LeaderNotAvailable),
+            leader => Ok((leader != self.broker.config.node_id).then_some(leader)),
+        }
+    }
+
+    /// Asks the partition's leader. Returns `None` if the share-partition has no state.
+    pub async fn describe(self: &Arc<Self>, key: &ShareKey) -> Result<Option<Progress>, ErrorCode> {
+        let Some(to) = self.other_leader(key.id)? else { return self.describe_led(key).await };
+        let outcome = batched(&self.to_leaders, to, Call::Describe(key.clone())).await;
+        Ok(if let Reply::Progress(progress) = outcome.ok_or(ErrorCode::LeaderNotAvailable)?? {
+            Some(progress)
+        } else {
+            None
+        })
+    }
+
+    /// Each batch is a request of its own, so that it stays below the frame limit.
+    pub(super) async fn send_dead_letters(
+        &self,
+        id: TopicIdPartition,
+        batch: Bytes,
+    ) -> Result<(), ErrorCode> {
+        let Some(to) = self.other_leader(id)? else { return self.append_dead_letters(id, batch).await };
+        let call = Call::DeadLetters(id, BASE64_STANDARD.encode(batch));
+        let replies =
+            Remote::new(&self.broker, Lane::DeadLetters, self.write_timeout).exchange(to, vec![&call]).await;
+        replies.and_then(|mut replies| replies.pop()).ok_or(ErrorCode::NetworkException)?.map(drop)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use ottla_node::rpc::stored_messages::assert_round_trip;
+
+    #[test]
+    fn the_calls_of_released_builds_keep_their_encoding() {
+        assert_round_trip::<Request>("share.request");
+        assert_round_trip::<Vec<Outcome>>("share.outcomes");
+    }
+}

@@ -1,0 +1,229 @@
+//! The runtime of share groups (decision 0054), whose state machines are in [`ottla_queues_core`].
+//!
+//! A broker has three roles. As a partition's leader it serves [`sessions`] from a [`LedPartition`], as a share
+//! coordinator it stores their state, and as a group coordinator it creates, resets and monitors that state.
+
+mod backlogs;
+mod batch_cache;
+pub mod calls;
+mod confirmations;
+mod coordinator;
+mod dead_letters;
+mod declared;
+mod describe;
+mod disconnects;
+mod driver;
+mod group_state;
+mod log_view;
+mod metrics;
+mod partition;
+mod retention;
+mod samples;
+mod served_group;
+pub mod sessions;
+
+pub use partition::{LedPartition, Waiter};
+pub use served_group::ServedGroup;
+
+use calls::Remote;
+use coordinator::ShareState;
+use metrics::QueueMetrics;
+use ottla_coordinator::StateTopic;
+use ottla_coordinator::batcher::Batcher;
+use ottla_coordinator::shard::Shard;
+use ottla_coordinator::shards::Shards;
+use ottla_groups::GroupCoordinator;
+use ottla_metadata::{Image, feature};
+use ottla_node::config::BrokerConfig;
+use ottla_node::metadata::Metadata;
+use ottla_node::process::clock::Clock;
+use ottla_node::rpc::Peers;
+use ottla_node::rpc::plane::Lane;
+use ottla_queues_core::{Config, MemoryQuota, ShareKey};
+use ottla_replication::membership::registration::Registration;
+use ottla_replication::replicas::{Partition, Replicas};
+use ottla_types::{ApiError, ErrorCode, TopicId, TopicIdPartition, broker_key};
+use parking_lot::Mutex;
+use samples::Sample;
+use served_group::Permits;
+use sessions::Sessions;
+use std::collections::{BTreeMap, BTreeSet};
+use std::sync::Arc;
+use std::time::Duration;
+use tokio::sync::Semaphore;
+use tokio::task::JoinSet;
+
+/// Each write of dead letters holds a batch in memory.
+const CONCURRENT_DEAD_LETTER_WRITES: usize = 2;
+pub const OUT_OF_MEMORY: &str = "share groups have reached their share of the memory limit";
+
+#[derive(Debug)]
+pub struct Dependencies {
+    pub config: Arc<BrokerConfig>,
+    pub clock: Clock,
+    pub metadata: Arc<Metadata>,
+    pub registration: Arc<Registration>,
+    pub replicas: Arc<Replicas>,
+    pub peers: Arc<Peers>,
+    pub groups: Arc<GroupCoordinator>,
+}
+
+#[derive(Debug)]
+pub struct Queues {
+    broker: Dependencies,
+    /// The value of `share.coordinator.write.timeout.ms`.
+    pub write_timeout: Duration,
+    quota: Arc<MemoryQuota>,
+    pub sessions: Mutex<Sessions>,
+    /// No other lock is acquired under this one.
+    partitions: Mutex<BTreeMap<ShareKey, Arc<LedPartition>>>,
+    /// Locked after `sessions`.
+    served: Mutex<BTreeMap<Arc<str>, Arc<ServedGroup>>>,
+    permits: Mutex<BTreeMap<Arc<str>, Permits>>,
+    samples: Mutex<BTreeMap<ShareKey, Sample>>,
+    /// The groups for whose new state a broker has lately had no memory, each with the time.
+    refused: Mutex<BTreeMap<Arc<str>, u64>>,
+    shards: Shards<Shard<ShareState>>,
+    to_coordinators: Arc<Batcher<Remote>>,
+    to_leaders: Arc<Batcher<Remote>>,
+    /// For the calls that wait for nothing.
+    to_brokers: Arc<Batcher<Remote>>,
+    dead_letter_writes: Semaphore,
+    /// The long surveys take turns.
+    survey_steps: Semaphore,
+    confirmations: confirmations::Confirmations,
+    /// The groups whose state is being created, reset or deleted.
+    changing: Mutex<BTreeSet<Arc<str>>>,
+    metrics: Arc<QueueMetrics>,
+}
+
+impl Queues {
+    pub fn new(broker: Dependencies) -> Arc<Self> {
+        let (settings, quota) =
+            (&broker.config.settings, MemoryQuota::new(broker.config.memory.ledger.clone()));
+        let write_timeout =
+            Duration::from_millis(settings.get(broker_key!("share.coordinator.write.timeout.ms")));
+        Arc::new(Self {
+            write_timeout,
+            sessions: Mutex::new(Sessions::new(settings.get(broker_key!("group.share.max.share.sessions")))),
+            quota,
+            partitions: Mutex::default(),
+            served: Mutex::default(),
+            permits: Mutex::default(),
+            samples: Mutex::default(),
+            refused: Mutex::default(),
+            shards: Shards::new(
+                StateTopic::SHARES,
+                broker.registration.lease.clone(),
+                broker.replicas.clone(),
+                broker.config.memory.clone(),
+                &[ottla_metadata::memory::Use::Queues],
+            ),
+            to_coordinators: Batcher::new(Remote::new(&broker, Lane::ShareState, write_timeout)),
+            to_leaders: Batcher::new(Remote::new(&broker, Lane::ShareProgress, write_timeout)),
+            to_brokers: Batcher::new(Remote::new(&broker, Lane::ShareDispatch, write_timeout)),
+            survey_steps: Semaphore::new(1),
+            confirmations: confirmations::Confirmations::default(),
+            dead_letter_writes: Semaphore::new(CONCURRENT_DEAD_LETTER_WRITES),
+            changing: Mutex::default(),
+            metrics: Arc::default(),
+            broker,
+        })
+    }
+
+    /// Fails with `UnsupportedVersion` until `share.version` is raised.
+    pub fn check_enabled(&self) -> Result<(), ApiError> {
+        if self.broker.metadata.image().feature(feature::SHARE_VERSION) >= feature::SHARE_GROUPS {
+            return Ok(());
+        }
+        let message = "Share groups are disabled. Run `ottla cluster features --set share.version=3`.";
+        Err(ApiError::new(ErrorCode::UnsupportedVersion, message))
+    }
+
+    /// Whether all brokers know the calls for job queues.
+    fn has_job_queues(&self) -> bool {
+        self.broker.metadata.image().feature(feature::SHARE_VERSION) >= feature::JOB_QUEUES
+    }
+
+    /// Does the periodic work, until the task is aborted.
+    pub async fn monitor(self: Arc<Self>) {
+        futures::future::join3(self.sample_groups(), self.follow_declarations(), self.hold_unfinished())
+            .await;
+    }
+
+    /// Applies the metadata to the shards and the share-partitions. Aborting this task stops the shards.
+    pub async fn run(self: Arc<Self>) {
+        let (mut published, mut tasks) = (self.broker.metadata.watch_published(), JoinSet::new());
+        let mut seen = Arc::new(Image::default());
+        loop {
+            let image = self.broker.metadata.image();
+            self.follow_shards(&seen, &image, &mut tasks);
+            let has_same_level =
+                image.feature(feature::SHARE_VERSION) == seen.feature(feature::SHARE_VERSION);
+            if !image.has_same_configs(&seen) || !has_same_level {
+                self.update_rules();
+                let all: Vec<_> = self.partitions.lock().values().cloned().collect();
+                all.iter().for_each(|partition| {
+                    partition.set_config(|| self.config_of(&partition.key, &partition.replica))
+                });
+            }
+            seen = image;
+            if published.changed().await.is_err() {
+                return;
+            }
+        }
+    }
+
+    fn config_of(&self, key: &ShareKey, replica: &Partition) -> Config {
+        Config::resolve(
+            &self.broker.metadata.image(),
+            &self.broker.config.static_settings,
+            &key.group,
+            &replica.topic,
+        )
+    }
+
+    pub fn find(&self, key: &ShareKey) -> Option<Arc<LedPartition>> {
+        self.partitions.lock().get(key).cloned()
+    }
+
+    /// The largest group waits once less than this is free.
+    pub fn margin_bytes(&self) -> usize {
+        self.quota.margin_bytes(batch_cache::CACHE_ACCOUNT)
+    }
+
+    fn has_memory_for(&self, key: &ShareKey) -> bool {
+        self.quota.account(&key.group).fits(partition::BASE_BYTES)
+    }
+
+    /// Begins to load a share-partition, unless it is in memory. Returns `None` if there is no memory for it.
+    pub fn open(
+        self: &Arc<Self>,
+        key: &ShareKey,
+        replica: Arc<Partition>,
+    ) -> Result<Option<Arc<LedPartition>>, ErrorCode> {
+        let since_epoch =
+            replica.lock_unless_hung().ok_or(ErrorCode::KafkaStorageError)?.leader()?.since_epoch();
+        let mut partitions = self.partitions.lock();
+        if !partitions.contains_key(key) && self.has_memory_for(key) {
+            let partition = Arc::new(LedPartition::new(self, key.clone(), replica, since_epoch));
+            ottla_runtime::spawn(driver::run(self.clone(), partition.clone()));
+            partitions.insert(key.clone(), partition);
+        }
+        Ok(partitions.get(key).cloned())
+    }
+
+    /// The share-partitions of a group that are in memory.
+    pub fn of_group(&self, group: &Arc<str>) -> Vec<Arc<LedPartition>> {
+        let first = ShareKey {
+            group: group.clone(),
+            id: TopicIdPartition { topic_id: TopicId::default(), partition: 0 },
+        };
+        self.partitions
+            .lock()
+            .range(first..)
+            .take_while(|(key, _)| key.group == *group)
+            .map(|(_, it)| it.clone())
+            .collect()
+    }
+}

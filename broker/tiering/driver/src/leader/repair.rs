@@ -1,0 +1,165 @@
+//! Writes again what the bucket has lost and the leader still has.
+//!
+//! The manifest records how far the loss reaches before anything is repaired. Every replica with such a record then
+//! keeps its log, under this leader and later ones, until an audit has found the objects of that log intact.
+
+use super::{Duties, Leader, publish};
+use crate::remote_log::DueAudit;
+use ottla_bucket::TierError;
+use ottla_bucket::collect::Loss;
+use ottla_bucket::manifest::{Entry, Manifest};
+use ottla_types::Offset;
+
+impl Leader<'_> {
+    /// Runs if the writer's manifest is not the latest in the bucket. Usually, a later leader is the cause.
+    pub(super) async fn repair_manifest(&mut self) -> Result<(), TierError> {
+        if !self.writer.as_ref().ok_or(TierError::Fenced)?.is_lost().await? {
+            return Err(TierError::Fenced);
+        }
+        // A later owner may have deleted the topic.
+        self.tier.check_ownership().await?;
+        self.commit(Manifest::clone(&*self.manifest()?)).await?;
+        tracing::warn!(replica = %self.log.replica, "the bucket had lost the latest manifest, which was written again");
+        self.collect_again();
+        Ok(())
+    }
+
+    /// Deals with the `loss` that a listing has found, and with the objects that exist but cannot be read. The object
+    /// with `suspect_offset` may be one of those.
+    pub(super) async fn repair(
+        &mut self,
+        mut loss: Loss,
+        suspect_offset: Option<Offset>,
+        duties: Duties,
+    ) -> Result<(), TierError> {
+        let mut manifest = Manifest::clone(&*self.manifest()?);
+        let recorded = self.check_recorded_damage(&mut manifest, loss.end_offset).await?;
+        // What is put back in the place of a missing object may be damaged.
+        if let Some(last_missing) = self.object_at(loss.end_offset - 1).await? {
+            manifest.note_damaged(&last_missing);
+        }
+        let met = self.met_damage(suspect_offset, recorded).await?;
+        for damaged in recorded.into_iter().chain(met) {
+            manifest.note_damaged(&damaged);
+            loss.end_offset = loss.end_offset.max(damaged.end_offset);
+            if !loss.repairable.contains(&damaged) {
+                loss.repairable.push(damaged);
+            }
+        }
+        self.record_loss(manifest, loss.end_offset, suspect_offset).await?;
+        if duties.may_upload {
+            for lost in loss.repairable {
+                if self.repair_entry(lost).await? {
+                    // The next collection shows what is still lost, which limits the audit.
+                    self.log.status.lock().audit = None;
+                }
+            }
+        }
+        Ok(())
+    }
+
+    /// Returns the last of the damaged objects in `manifest` that is still damaged, and removes the later ones.
+    /// Those before `missing_end_offset` can wait, because the listing reports a loss that includes them.
+    async fn check_recorded_damage(
+        &self,
+        manifest: &mut Manifest,
+        missing_end_offset: Offset,
+    ) -> Result<Option<Entry>, TierError> {
+        while let Some(offset) = manifest.last_damaged_offset().filter(|offset| *offset >= missing_end_offset)
+        {
+            if let Some(object) = self.tier.pages(self.log).object_at(manifest, offset).await?
+                && self.is_damaged(&object).await?
+            {
+                return Ok(Some(object));
+            }
+            manifest.forget_last_damaged();
+        }
+        Ok(None)
+    }
+
+    /// The object that a read has found damaged. Also the suspect one, unless it is `known` or turns out to be intact.
+    async fn met_damage(
+        &self,
+        suspect_offset: Option<Offset>,
+        known: Option<Entry>,
+    ) -> Result<Vec<Entry>, TierError> {
+        let mut damaged = Vec::new();
+        if let Some(offset) = suspect_offset
+            && let Some(suspect) = self.object_at(offset).await?
+            && Some(suspect) != known
+            && self.is_damaged(&suspect).await?
+        {
+            damaged.push(suspect);
+        }
+        let unreadable_offset = self.log.status.lock().unreadable.as_ref().map(|(offset, _)| *offset);
+        if let Some(offset) = unreadable_offset {
+            damaged.extend(self.object_at(offset).await?);
+        }
+        Ok(damaged)
+    }
+
+    /// Downloads `object`, and shows any damage in the health check.
+    pub(super) async fn is_damaged(&self, object: &Entry) -> Result<bool, TierError> {
+        match self.tier.verify_object(self.log, object).await {
+            Err(damage @ TierError::Damaged(_)) => {
+                self.log.note_damage(object.base_offset.max(self.manifest()?.start_offset), &damage);
+                Ok(true)
+            }
+            verified => verified.map(|()| false),
+        }
+    }
+
+    /// Returns `None` within a damaged page, which the listing reports.
+    pub(super) async fn object_at(&self, offset: Offset) -> Result<Option<Entry>, TierError> {
+        match self.tier.pages(self.log).object_at(&*self.manifest()?, offset).await {
+            Err(TierError::Damaged(_)) => Ok(None),
+            found => found,
+        }
+    }
+
+    /// The objects that are known to be lost end at `known_end_offset`. Only an audit clears the offsets after it.
+    async fn record_loss(
+        &mut self,
+        mut manifest: Manifest,
+        known_end_offset: Offset,
+        checked_offset: Option<Offset>,
+    ) -> Result<(), TierError> {
+        manifest.note_report(checked_offset.map_or(0, |offset| offset + 1), known_end_offset);
+        let needs_audit = known_end_offset < manifest.lost_end_offset;
+        if manifest != *self.manifest()? {
+            // The bucket may refuse the write.
+            self.log.report_loss(manifest.lost_end_offset)?;
+            self.commit(manifest).await?;
+        }
+        {
+            let mut status = self.log.status.lock();
+            status.is_in_doubt = false;
+            status.suspect_offset.take_if(|offset| Some(*offset) == checked_offset);
+            status.audit = needs_audit.then_some(DueAudit { known_end_offset });
+        }
+        publish(self.log, &self.manifest()?)
+    }
+
+    /// Returns false if nothing of `lost` could be saved.
+    pub(super) async fn repair_entry(&mut self, lost: Entry) -> Result<bool, TierError> {
+        let mut manifest = Manifest::clone(&*self.manifest()?);
+        if !manifest.has_room_for_repairs() {
+            return Ok(false);
+        }
+        let pages = self.tier.pages(self.log);
+        let copies = match pages.cached_children(&lost) {
+            Some(children) => Some(children.to_vec()),
+            None => self.tier.upload_again(self.log, &manifest, &lost).await?,
+        };
+        let Some(copies) = copies else { return Ok(false) };
+        // After a partial repair, the first entry is what remains lost.
+        let still_lost = copies.first().filter(|first| first.id == lost.id);
+        let offsets = still_lost.map_or(lost.base_offset, |first| first.end_offset)..lost.end_offset;
+        manifest.replace(&lost, copies, pages).await?;
+        self.commit(manifest).await?;
+        tracing::warn!(replica = %self.log.replica, ?offsets, "records that the bucket had lost were uploaded again");
+        self.log.status.lock().unreadable.take_if(|(offset, _)| offsets.contains(offset));
+        self.collect_again();
+        Ok(true)
+    }
+}

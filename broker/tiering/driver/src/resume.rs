@@ -1,0 +1,250 @@
+//! Continues a log from the bucket: that of a new follower, and that of a leader after an unclean election or a restore.
+
+use super::cache::CachedObject;
+use super::last_copies::stage_stray;
+use super::remote_log::RemoteLog;
+use super::{Tier, blocking};
+use ottla_bucket::TierError;
+use ottla_bucket::manifest::Manifest;
+use ottla_bucket::object::Aborted;
+use ottla_bucket::reconcile::LocalLog;
+use ottla_controller::TierCommand;
+use ottla_records::control::{Marker, MarkerOptions, marker_batch};
+use ottla_records::split;
+use ottla_replication::replicas::Role;
+use ottla_replication::replicas::read::CachePriority;
+use ottla_replication::replicas::remote::Rebuild;
+use ottla_storage::producer_state::ProducerStates;
+use ottla_storage::{Log, RemoteBase, sync_through};
+use ottla_types::{LeaderEpoch, Offset, TimestampMs};
+use std::io;
+use std::sync::Arc;
+
+const REPLAY_STEP_BYTES: u64 = 256 << 10;
+
+impl Tier {
+    /// The producer state at the end of a batch. After damage it is empty, as if the producers had expired, because
+    /// neither uploads nor new replicas may depend on an object that is lost.
+    pub(super) async fn producers_at(
+        &self,
+        log: &Arc<RemoteLog>,
+        manifest: &Manifest,
+        offset: Offset,
+    ) -> Result<ProducerStates, TierError> {
+        match self.replay_producers(log, manifest, offset).await {
+            Err(damage @ TierError::Damaged(_)) => {
+                self.confirm_damage(log, manifest, offset - 1, &damage).await?;
+                Ok(ProducerStates::default())
+            }
+            replayed => replayed,
+        }
+    }
+
+    async fn replay_producers(
+        &self,
+        log: &Arc<RemoteLog>,
+        manifest: &Manifest,
+        offset: Offset,
+    ) -> Result<ProducerStates, TierError> {
+        // An object has the state at its end, which is too late if the offset or a truncation lies within it.
+        let mut partial = Vec::new();
+        let mut known_offset = offset;
+        let mut states = ProducerStates::default();
+        while let Some(entry) = self.pages(log).object_at(manifest, known_offset - 1).await? {
+            let footer = log.folder.footer(&entry).await?;
+            if footer.end_offset == known_offset {
+                states = ProducerStates::decode(&footer.producers)
+                    .map_err(|error| entry.explain(TierError::Damaged(error.to_string())))?;
+                break;
+            }
+            partial.push((entry, entry.base_offset..known_offset));
+            known_offset = entry.base_offset;
+        }
+        let writable_epoch = log.with_log(|_, local| local.writable_epoch())?;
+        for (entry, mut offsets) in partial.into_iter().rev() {
+            let object = self.cache.load(log, entry, CachePriority::Normal).await?;
+            let replay = move |object: &CachedObject| {
+                let open = object.open()?;
+                while let Some(slice) = open.slice(offsets.clone(), REPLAY_STEP_BYTES)? {
+                    for batch in split(slice.read().map_err(io::Error::other)?.into()) {
+                        states.replay(&batch.map_err(io::Error::other)?, writable_epoch);
+                    }
+                    offsets.start = slice.next_offset;
+                }
+                Ok(states)
+            };
+            states = self.with_file(log, object, replay).await?;
+        }
+        Ok(states)
+    }
+
+    async fn base_at(
+        &self,
+        log: &Arc<RemoteLog>,
+        manifest: &Manifest,
+        offset: Offset,
+    ) -> Result<RemoteBase, TierError> {
+        Ok(RemoteBase {
+            tier_id: log.stamp.tier_id,
+            log_start_offset: manifest.start_offset.min(offset),
+            local_start_offset: offset,
+            epochs: if offset <= manifest.end_offset { manifest.history().epochs } else { Vec::new() },
+            producers: self.producers_at(log, manifest, offset).await?,
+        })
+    }
+
+    /// Prepares the restart of a follower's log, which its fetcher then performs.
+    pub(super) async fn prepare_follower(&self, log: &Arc<RemoteLog>) -> Result<(), TierError> {
+        let Some(&Rebuild::Wanted { offset, log_start_offset }) = log.lock()?.tier.rebuild.as_deref() else {
+            return Ok(());
+        };
+        let manifest = self.load_manifest(log).await?;
+        let base = self.base_at(log, &manifest, offset).await?;
+        let known_end_offset = log.with_log(|state, local| state.tier.known_loss_end(local))?;
+        let lost_end_offset = manifest.lost_end_offset.max(known_end_offset);
+        let stray = self.stage_last_copies(log, &manifest, log_start_offset..lost_end_offset).await?;
+        let mut state = log.lock()?;
+        let is_covered = state.tier.lost_end_offset.unwrap_or(0) <= lost_end_offset;
+        if let Some(rebuild) = state.tier.rebuild.as_mut().filter(|_| is_covered) {
+            **rebuild = Rebuild::Ready(base, stray);
+        }
+        Ok(())
+    }
+
+    /// Continues at the end of the bucket if that is ahead of the log, and then lets the replica lead.
+    pub(super) async fn resume(&self, mut log: Arc<RemoteLog>) -> Result<(), TierError> {
+        let manifest = self.load_manifest(&log).await?;
+        let local = log.local()?;
+        // An earlier attempt may have crashed before the log had its epochs and producers.
+        let is_unfinished = local.local_start_offset == manifest.end_offset
+            && local.history.end_offset == manifest.end_offset
+            && local.start_offset < manifest.end_offset;
+        // The end of such a manifest is an offset of another history.
+        let is_unrelated =
+            manifest.entries.is_empty() && self.broker.metadata.image().is_rival_owner(manifest.author.owner);
+        if manifest.history().is_ahead_of(&local.history) && !is_unrelated || is_unfinished {
+            log = self.restart_at_end(&log, &manifest, &local).await?;
+        }
+        // The claim fails if a deposed leader has uploaded more in the meantime. All of this is then repeated.
+        match self.open(&log, manifest.clone(), self.rights().owner()).await {
+            // The local records are later than all in the bucket. The leader reports the gap between them.
+            Err(TierError::Damaged(_)) if log.with_log(|_, local| local.has_remote_records())? => {}
+            // The replica can lead without uploading, and reports that too.
+            Err(TierError::Diverged(_)) => {}
+            opened => *log.writer.lock().await = opened?,
+        }
+        self.end_transactions(&log, &manifest).await?;
+        let handle = log.lock()?.log.clone().map_err(TierError::unavailable)?;
+        let end_offset = log.with_log(|_, local| local.log_end_offset())?;
+        blocking(move || sync_through(&handle, end_offset).map_err(TierError::unavailable)).await?;
+        self.submit(TierCommand::Resumed { id: log.replica.id, leader_epoch: log.stamp.leader_epoch }).await
+    }
+
+    /// Returns the remote log under the replica's new stamp.
+    async fn restart_at_end(
+        &self,
+        log: &Arc<RemoteLog>,
+        manifest: &Manifest,
+        local: &LocalLog,
+    ) -> Result<Arc<RemoteLog>, TierError> {
+        let mut base = self.base_at(log, manifest, manifest.end_offset).await?;
+        let common_end = self.matching_end(log, manifest, local).await?;
+        if local.is_attached && local.start_offset <= common_end {
+            // The manifest may not have the latest DeleteRecords.
+            base.log_start_offset = base.log_start_offset.max(local.start_offset);
+        }
+        // The local records that the bucket lacks are kept for an administrator.
+        let known_end_offset = log.with_log(|state, local| state.tier.known_loss_end(local))?;
+        let intact_from = manifest.start_offset.max(manifest.lost_end_offset).max(known_end_offset);
+        let is_in_bucket = intact_from <= local.local_start_offset
+            && self.find_missing(log, local.local_start_offset..common_end).await?.is_none();
+        let first_own = if is_in_bucket { common_end } else { 0 };
+        let own = first_own.max(local.local_start_offset)..local.history.end_offset;
+        let now = self.broker.clock.wall_ms();
+        let restarted = log.clone();
+        let stamp = blocking(move || {
+            let replica = &restarted.replica;
+            let copy = (!own.is_empty()).then(|| stage_stray(&restarted, own.start)).transpose()?;
+            let mut state = restarted.lock()?;
+            let offset = base.local_start_offset;
+            // A report that seemed to have failed may have made the replica a leader after all.
+            if !state.tier.must_resume {
+                return Err(TierError::Fenced);
+            }
+            let outcome = state
+                .log()
+                .map_err(TierError::unavailable)?
+                .truncate_beside(copy, |local| local.restart_from(base, now));
+            if let Some(path) = outcome.stray {
+                tracing::warn!(%replica, offsets = ?own, path = %path.display(), "records that the bucket lacks were set aside as a stray log");
+            }
+            outcome.truncated.map_err(TierError::unavailable)?;
+            if let Role::Follower { high_watermark, .. } = &mut state.role {
+                *high_watermark = offset;
+            }
+            tracing::info!(%replica, offset, "continuing the log at the end of the bucket");
+            state.log().ok().and_then(|local| state.stamp(&local)).ok_or(TierError::Fenced)
+        });
+        Ok(self.log_of(&log.replica, stamp.await?))
+    }
+
+    /// Repeats the lost markers of the transactions that are open at the end of the bucket. Readers of the bucket
+    /// already see their outcomes, and no coordinator will send them again.
+    async fn end_transactions(&self, log: &Arc<RemoteLog>, manifest: &Manifest) -> Result<(), TierError> {
+        let end_offset = log.view().map_or(0, |view| view.end_offset).min(manifest.end_offset);
+        let has_open = |local: &Log| {
+            local.producers().any(|producer| (0..end_offset).contains(&producer.transaction_start_offset))
+        };
+        // A mirror copies the markers from its source.
+        if !log.with_log(|state, local| state.mirrored.is_none() && has_open(local))? {
+            return Ok(());
+        }
+        let aborted = match self.pages(log).object_at(manifest, end_offset - 1).await? {
+            Some(last) => log.folder.footer(&last).await?.aborted,
+            None => return Ok(()),
+        };
+        let now = self.broker.clock.wall_ms();
+        let log = log.clone();
+        blocking(move || {
+            log.with_log(|state, local| {
+                if state.tier.must_resume {
+                    append_markers(local, end_offset, &aborted, log.stamp.leader_epoch, now)
+                } else {
+                    Ok(())
+                }
+            })?
+        })
+        .await
+    }
+}
+
+fn append_markers(
+    log: &mut Log,
+    tiered_end: Offset,
+    aborted: &[Aborted],
+    epoch: LeaderEpoch,
+    now: TimestampMs,
+) -> Result<(), TierError> {
+    let open: Vec<_> = log
+        .producers()
+        .filter(|producer| (0..tiered_end).contains(&producer.transaction_start_offset))
+        .collect();
+    for producer in open {
+        let producer_id = producer.producer_id.0;
+        let was_aborted = aborted
+            .iter()
+            .any(|listed| listed.producer_id == producer_id && listed.marker_offset >= tiered_end);
+        let options = MarkerOptions {
+            base_offset: log.log_end_offset(),
+            leader_epoch: epoch.0,
+            timestamp: now,
+            producer_id,
+            producer_epoch: producer.producer_epoch.0,
+            coordinator_epoch: producer.coordinator_epoch.max(0),
+        };
+        let marker = marker_batch(if was_aborted { Marker::Abort } else { Marker::Commit }, &options)
+            .map_err(TierError::unavailable)?;
+        log.append_as_follower(marker, now).map_err(TierError::unavailable)?;
+    }
+    Ok(())
+}
