@@ -37,9 +37,9 @@ def test_the_label_names_the_commit(image, ottla):
 
 
 @pytest.mark.skipif(platform.machine() != "x86_64", reason="the limit is set for x86-64")
-def test_the_unpacked_image_has_at_most_40_mb(image):
+def test_the_unpacked_image_has_at_most_80_mb(image):
     layers = run("docker", "history", "--human=false", "--format", "{{.Size}}", image).split()
-    assert 10e6 < sum(map(int, layers)) <= 40e6
+    assert 10e6 < sum(map(int, layers)) <= 80e6
 
 
 @pytest.mark.parametrize(

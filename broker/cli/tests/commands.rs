@@ -209,12 +209,15 @@ fn an_unreachable_broker_has_its_own_exit_code() {
 
 #[test]
 #[cfg(debug_assertions)]
-fn a_panic_on_any_thread_aborts_the_process() {
+fn a_panic_on_any_thread_prints_its_callers_and_aborts_the_process() {
     use std::os::unix::process::ExitStatusExt;
     const SIGABRT: i32 = 6;
-    let output = Command::new(OTTLA).arg("--version").env("OTTLA_TEST_PANIC", "1").output().unwrap();
+    let mut command = Command::new(OTTLA);
+    let output =
+        command.arg("--version").env("OTTLA_TEST_PANIC", "1").env_remove("RUST_BACKTRACE").output().unwrap();
     assert_eq!(output.status.signal(), Some(SIGABRT));
-    assert!(String::from_utf8_lossy(&output.stderr).contains("panicked at"));
+    let report = String::from_utf8_lossy(&output.stderr);
+    assert!(report.contains("panicked at") && report.contains("::abort_on_panic"), "{report}");
 }
 
 #[test]

@@ -50,6 +50,9 @@ pub fn banner(banner: &Banner<'_>) -> String {
     row("data", &dirs.join(", "));
     row("cluster id", banner.cluster_id);
     row("broker id", &config.node_id.to_string());
+    if cfg!(debug_assertions) {
+        row("build", "unoptimized, and therefore slow; build with --release for real work");
+    }
     let is_open = |name| config.protocol_of(name) == SecurityProtocol::Plaintext;
     if let Some(hint) = &config.usage_hint {
         let _ = write!(out, "\n{hint}");

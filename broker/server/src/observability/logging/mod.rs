@@ -1,6 +1,6 @@
 //! Logging to stderr through `tracing`, as text or JSON.
 //!
-//! The filter is a base level plus per-target overrides (`info,ottla_server::network=debug`), and can be
+//! The filter is a base level plus per-target overrides (`info,crate::network=debug`), and can be
 //! changed at runtime. A disabled event costs one comparison.
 
 mod audit_lines;

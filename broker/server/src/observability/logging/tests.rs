@@ -101,6 +101,7 @@ fn the_banner_shows_addresses_and_an_example() {
         "data        ./ottla-data\n",
         "cluster id  abcDEF\n",
         "broker id   1\n",
+        "build       unoptimized",
         "kcat -b 127.0.0.1:9092 -C",
     ] {
         assert!(text.contains(expected), "{expected:?} is not in\n{text}");
