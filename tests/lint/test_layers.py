@@ -7,7 +7,7 @@ import pytest
 
 ROOT = Path(__file__).resolve().parents[2]
 LOWEST_FIRST = {
-    "node": "probe process network config metrics disk tls authorization rpc metadata quotas lib",
+    "node": "probe process network config file_modes metrics disk tls authorization rpc metadata quotas lib",
     "replication/driver": "replicas cleaner membership fetcher lib",
     "access": "authentication gateway lib",
     "server": "recovery activity observability balancing bootstrap api broker lib",

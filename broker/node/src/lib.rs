@@ -3,6 +3,7 @@
 pub mod authorization;
 pub mod config;
 pub mod disk;
+pub mod file_modes;
 pub mod metadata;
 pub mod metrics;
 pub mod network;

@@ -44,6 +44,7 @@ impl RepeatLimit {
     /// Further subjects within one interval are not logged.
     const SUBJECTS: usize = 60;
 
+    #[allow(clippy::new_without_default, reason = "a limit is a static, which needs a constant")]
     pub const fn new() -> Self {
         Self(Mutex::new(Vec::new()))
     }

@@ -2,7 +2,6 @@
 
 pub mod blocking;
 pub mod clock;
-pub mod file_modes;
 mod host;
 pub mod machine;
 pub mod memory;

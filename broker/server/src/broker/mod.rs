@@ -31,11 +31,12 @@ use ottla_metadata::NodeId;
 use ottla_node::authorization::Authorization;
 use ottla_node::config::{BrokerConfig, NodeRole, Origin};
 use ottla_node::disk::{DirActivities, WatchedDisk};
+use ottla_node::file_modes;
 use ottla_node::metrics::{Metrics, MetricsOptions};
 use ottla_node::network::delegation::LocalConnector;
 use ottla_node::network::{BindError, BoundListener, NetConfig, Server};
 use ottla_node::process::signals::StopSignals;
-use ottla_node::process::{Host, file_modes, memory};
+use ottla_node::process::{Host, memory};
 use ottla_node::rpc::Peers;
 use ottla_node::tls::Tls;
 use ottla_replication::fetcher::{self, ReplicaFetcherManager};
@@ -159,14 +160,7 @@ impl Broker {
         let help = "Bytes of the budget for request frames that are free.";
         metrics.add_gauge("ottla_request_memory_available_bytes", help, server.budget_gauge());
         tls.report_to(&metrics);
-        let is_read_only = config.restricts_access();
-        let state = HttpState {
-            metrics: metrics.clone(),
-            health: gate.clone(),
-            levels: levels.clone(),
-            is_read_only,
-        };
-        let http = http.map(|http| HttpServer::start(http, state)).transpose()?;
+        let http = http.map(|http| start_http(http, &config, &metrics, &gate, &levels)).transpose()?;
 
         tasks.spawn(pooled(tls.clone().watch(server.connections(), peers.clone(), registration.tls.clone())));
         tasks.spawn(pooled(config.quorum.clone().report_unresolved()));
@@ -322,6 +316,22 @@ fn bind_http(config: &BrokerConfig) -> Result<Option<BoundListener>, BindError> 
         }
         bound => bound,
     }
+}
+
+fn start_http(
+    listener: BoundListener,
+    config: &BrokerConfig,
+    metrics: &Arc<Metrics>,
+    gate: &Arc<StartupGate>,
+    levels: &Levels,
+) -> std::io::Result<HttpServer> {
+    let state = HttpState {
+        metrics: metrics.clone(),
+        health: gate.clone(),
+        levels: levels.clone(),
+        is_read_only: config.restricts_access(),
+    };
+    HttpServer::start(listener, state)
 }
 
 fn bind_all(config: &BrokerConfig) -> Result<Vec<BoundListener>, BindError> {

@@ -94,7 +94,7 @@ impl BrokerArgs {
 }
 
 pub(crate) fn run(args: BrokerArgs) -> anyhow::Result<()> {
-    ottla_node::process::file_modes::close_new_files();
+    ottla_node::file_modes::close_new_files();
     let (is_secure, sources) = (args.secure, args.sources());
     // The check adds the problems that a start would meet only after these were fixed.
     let load = || BrokerConfig::load(&sources).map_err(|_| ottla_server::check(&sources).errors);

@@ -73,7 +73,7 @@ fn token(text: &str) -> Result<String, String> {
 }
 
 pub(crate) fn run(args: RecoverArgs) -> anyhow::Result<()> {
-    ottla_node::process::file_modes::close_new_files();
+    ottla_node::file_modes::close_new_files();
     let is_json = args.output.is_json();
     let report = recover(args)?;
     Ok(if is_json { output::json(&json!(report)) } else { print(&report) }?)
