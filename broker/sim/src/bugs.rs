@@ -48,6 +48,7 @@ pub const BUGS: &[(&str, Profile, u64)] = &[
     ("skip-markers-at-transaction-load", Transactions, 0),
     ("expire-uncommitted", Retention, 0),
     ("expire-by-first-timestamp", Retention, 1),
+    ("expire-before-arrival", Retention, 0),
     ("retain-too-few-bytes", Retention, 2),
     ("delete-uncommitted", Retention, 0),
     ("ack-deletion-before-replication", Retention, 0),

@@ -64,6 +64,8 @@ pub struct History {
 pub struct PartitionHistory {
     /// Every record that a leader has appended, by leader epoch and offset.
     pub appended: BTreeMap<(LeaderEpoch, Offset), Record>,
+    /// The leader's wall-clock time at each of those appends. Only a run with retention tracks it.
+    pub arrived_ms: BTreeMap<(LeaderEpoch, Offset), i64>,
     /// The committed records by offset, each with the epoch of the leader that committed it first.
     pub committed: Vec<(Record, LeaderEpoch)>,
     /// The newest partition epoch in which a leader has committed records.

@@ -63,6 +63,9 @@ pub fn observe(history: &mut History, scenario: &Scenario, broker: BrokerId, eve
             }
             for (offset, record) in (base_offset..).zip(records::parse_batch(batch)) {
                 history.partition(id).appended.insert((epoch, offset), Record { offset, epoch, ..record });
+                if scenario.retention.is_some() {
+                    retention::observe_arrival(history.partition(id), epoch, offset);
+                }
                 if let RecordId::Marker { producer, outcome, .. } = record.id {
                     history.decisions.is_replicated(producer, outcome, "a marker");
                 }

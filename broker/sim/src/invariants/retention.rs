@@ -2,13 +2,21 @@
 
 use crate::coverage::Path;
 use crate::history::{History, PartitionHistory};
+use crate::records::Record;
 use crate::scenario::RetentionLimits;
 use ottla_node::process::Clock;
 use ottla_storage::{Log, LogHandle};
-use ottla_types::{BrokerId, Offset, TopicIdPartition};
+use ottla_types::{BrokerId, LeaderEpoch, Offset, TopicIdPartition};
 
-/// Each record that retention removes has expired on the broker's own clock, or the log still has
-/// `retention.bytes` without it. A topic without `limits` loses nothing.
+/// A log records an arrival to within this time.
+const ARRIVAL_PRECISION_MS: i64 = 250;
+
+pub fn observe_arrival(partition: &mut PartitionHistory, epoch: LeaderEpoch, offset: Offset) {
+    partition.arrived_ms.insert((epoch, offset), Clock::start().wall_ms());
+}
+
+/// Each record that retention removes has expired on the broker's own clock, by its timestamp and by its arrival, or
+/// the log still has `retention.bytes` without it. A topic without `limits` loses nothing.
 pub fn removes_only_surplus(
     history: &mut History,
     id: TopicIdPartition,
@@ -22,7 +30,11 @@ pub fn removes_only_surplus(
         limits.unwrap_or_else(|| panic!("{} has no retention, but starts at {start}", log.partition()));
     let removed = &partition.committed[previous as usize..start as usize];
     let oldest_retained_ms = Clock::start().wall_ms() - limits.ms;
-    let young = removed.iter().find(|(record, _)| record.timestamp_ms >= oldest_retained_ms);
+    let is_young = |record: &Record| {
+        let arrived_ms = partition.arrived_ms[&(record.epoch, record.offset)] - ARRIVAL_PRECISION_MS;
+        record.timestamp_ms >= oldest_retained_ms || limits.counts_arrival && arrived_ms >= oldest_retained_ms
+    };
+    let young = removed.iter().find(|(record, _)| is_young(record));
     assert!(
         young.is_none() || log.size_bytes() >= limits.bytes,
         "retention removed a record that has not expired, and left {} bytes with {limits:?}: {young:?}",

@@ -36,7 +36,7 @@ impl Scenario {
         if random_bool(0.35) {
             // The queue reads the trimmed topic, to which no transaction writes. A delay must not exceed its retention.
             let ms = random_range(7_500..12_000);
-            self.retention = Some(RetentionLimits { ms, bytes: random_range(3_000..12_000) });
+            self.retention = Some(RetentionLimits::new(ms, random_range(3_000..12_000)));
             self.operations.push(Operation::DeleteRecords);
             self.has_transactions = false;
             self.partitions = 1;

@@ -48,11 +48,18 @@ pub struct ProducerConfig {
     pub backoff_ms: u64,
 }
 
-/// The values of `retention.ms` and `retention.bytes`.
+/// The values of `retention.ms`, `retention.bytes` and `ottla.retention.arrival.enable`.
 #[derive(Debug, Clone, Copy)]
 pub struct RetentionLimits {
     pub ms: i64,
     pub bytes: u64,
+    pub counts_arrival: bool,
+}
+
+impl RetentionLimits {
+    const fn new(ms: i64, bytes: u64) -> Self {
+        Self { ms, bytes, counts_arrival: true }
+    }
 }
 
 #[derive(Debug, Clone)]
@@ -161,7 +168,9 @@ impl Scenario {
             jobs: None,
             tiering: None,
             retention: (profile == Retention || profile == LogDirs && random_bool(0.5)).then(|| {
-                RetentionLimits { ms: random_range(2_000..9_000), bytes: random_range(1_000..12_000) }
+                let limits = RetentionLimits::new(random_range(2_000..9_000), random_range(1_000..12_000));
+                // The arrivals of replayed records would hide a mistake about timestamps.
+                RetentionLimits { counts_arrival: random_bool(0.5), ..limits }
             }),
             has_compaction: matches!(profile, Compaction | Queues)
                 || matches!(profile, LogDirs | Disasters) && random_bool(0.5)

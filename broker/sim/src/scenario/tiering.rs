@@ -35,7 +35,7 @@ impl Scenario {
         const CENTURY_MS: i64 = 100 * 365 * 86_400_000;
         let mut scenario = Self::without_jobs(Profile::TieringOff);
         scenario.partitions = 1 + i32::from(scenario.has_transactions);
-        scenario.retention = Some(RetentionLimits { ms: CENTURY_MS, bytes: 1 << 30 });
+        scenario.retention = Some(RetentionLimits::new(CENTURY_MS, 1 << 30));
         scenario.faults.push(Fault::Bucket(LostResponses));
         scenario.tiering = Some(Tiering {
             local_retention_ms: None,
@@ -60,7 +60,7 @@ impl Scenario {
         scenario.has_transactions |= random_bool(0.3);
         scenario.is_flushed = random_bool(0.4);
         scenario.retention =
-            Some(RetentionLimits { ms: random_range(4_000..12_000), bytes: random_range(3_000..15_000) });
+            Some(RetentionLimits::new(random_range(4_000..12_000), random_range(3_000..15_000)));
         scenario.faults.extend([Errors, Slowness, LostResponses, Corruption, Outage].map(Fault::Bucket));
         if random_bool(0.3) {
             scenario.shape.log_dirs = 2;

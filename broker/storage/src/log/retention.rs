@@ -199,6 +199,7 @@ impl Log {
             );
             let timestamp = if timestamp >= 0 { timestamp } else { modified_ms };
             let arrival_ms = self.arrival_before(self.segment_end(index));
+            fail_point!("expire-before-arrival", let arrival_ms = None);
             if now.saturating_sub(timestamp.max(arrival_ms.unwrap_or(timestamp))) <= self.config.retention_ms
             {
                 return Ok(index);

@@ -211,11 +211,17 @@ impl Administrator {
         let Some(admin) = self.connect().await else { return };
         let mut configs = vec![(MIN_INSYNC_REPLICAS.to_owned(), min_insync_replicas.to_string())];
         let specific = match (&*name, self.scenario.retention) {
-            (TRIMMED_TOPIC, Some(limits)) => vec![
-                ("retention.ms", limits.ms.to_string()),
-                ("retention.bytes", limits.bytes.to_string()),
-                ("segment.ms", "500".to_owned()),
-            ],
+            (TRIMMED_TOPIC, Some(limits)) => {
+                let mut settings = vec![
+                    ("retention.ms", limits.ms.to_string()),
+                    ("retention.bytes", limits.bytes.to_string()),
+                    ("segment.ms", "500".to_owned()),
+                ];
+                if !limits.counts_arrival {
+                    settings.push(("ottla.retention.arrival.enable", "false".to_owned()));
+                }
+                settings
+            }
             (COMPACTED_TOPIC, _) => {
                 vec![("cleanup.policy", "compact".to_owned()), ("segment.ms", "500".to_owned())]
             }
