@@ -43,7 +43,7 @@ fn search_for(path: &str) -> (&'static [&'static str], std::ops::Range<usize>) {
         (&["outages"], 1..20)
     } else if starts_with(&["QueueFailure"]) {
         // Few runs have an outage of a queue, so the search begins at a round that is known to have one.
-        (&["queues"], 60..160)
+        (&["queues"], 97..200)
     } else if starts_with(&["Queue", "Acknowledgement", "Redelivered", "Delivered", "DeadLetter"]) {
         (&["queues"], 1..60)
     } else if starts_with(&["Directory", "Log"]) {
