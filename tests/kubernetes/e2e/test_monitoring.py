@@ -36,6 +36,8 @@ MOVE_ONLY = re.compile(r"ottla_move_(copied_offsets|throttled)")
 MIRROR_ONLY = re.compile(r"ottla_mirror_|ottla_operator_mirrors_")
 # Series that need a bucket. A test of the console checks them.
 TIER_ONLY = re.compile(r"ottla_tier_")
+# Series that need a large backlog, or records that a group has missed. The client tests check them.
+BACKLOG_ONLY = re.compile(r"ottla_share_large_backlog_bytes|ottla_group_missed_records")
 # Alerts that this trouble begins to raise.
 TROUBLE = {"OttlaProduceFails", "OttlaBrokersFenced"}
 
@@ -164,7 +166,7 @@ def test_alerts_are_evaluated_and_every_dashboard_query_returns_data(prometheus,
 
     def complete():
         # An alert whose series is missing could never fire.
-        assert empty(prometheus, cluster, lambda query: not any(it.search(query) for it in (RARE, SECURE_ONLY, LATE_ONLY, MOVE_ONLY, MIRROR_ONLY, TIER_ONLY))) == []
+        assert empty(prometheus, cluster, lambda query: not any(it.search(query) for it in (RARE, SECURE_ONLY, LATE_ONLY, MOVE_ONLY, MIRROR_ONLY, TIER_ONLY, BACKLOG_ONLY))) == []
         return True
 
     # A scrape times out after a second, and the series of its target are then stale until the next one.
