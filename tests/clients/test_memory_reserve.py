@@ -409,7 +409,7 @@ def test_the_limits_follow_a_resized_container():
         eventually(lambda: gauges(broker)["ottla_request_memory_available_bytes"] == megabytes * MB * 3 / 64, 60)
         assert gauges(broker)["ottla_memory_limit_bytes"] == megabytes * MB
 
-    broker = Limited({**SETTINGS, "message.max.bytes": 20 * MB})
+    broker = Limited(SETTINGS)
     del broker.settings["ottla.memory.bytes"]
     with broker, broker.wire(timeout=60) as wire:
         if not broker.group.exists():
@@ -421,6 +421,7 @@ def test_the_limits_follow_a_resized_container():
         with broker.wire() as other, pytest.raises((ConnectionError, ssl.SSLEOFError)):
             produce(other, "out", large)
         resize(256)
+        assert code(alter_config(wire, 2, "out", {"max.message.bytes": 13 * MB})) == "NONE"
         assert [add_offsets(wire, 1_000), code(produce(wire, "out", large))] == ["NONE"] * 2
 
 

@@ -138,7 +138,13 @@ def test_jobs_are_finished_while_the_volumes_of_all_replicas_are_full(tmp_path):
             fill_disk(broker.data_dirs[0].parent)
             answer = at.send(cluster, topic, batches.batch([os.urandom(200_000)]), retry=False)
             assert code(answer) == "KAFKA_STORAGE_ERROR"
-        assert (eventually(member.fetch), member.ack((1, 1, ACCEPT))) == ({1: 1}, 0)
+
+        def finish_at_leader():
+            # Each volume that filled up has handed the leadership to one that still had room.
+            moved = member.at_leader_of(0)
+            return list(moved.fetch(wait_ms=1_000)) == [1] and moved.ack((1, 1, ACCEPT)) == 0
+
+        eventually(finish_at_leader, 60)
 
 
 @pytest.mark.root
