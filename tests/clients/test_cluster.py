@@ -11,7 +11,7 @@ from harness import batches
 from harness.cluster import Cluster
 from harness.tools import KafkaTools
 from harness.waiting import eventually
-from harness.wire import error_name, list_offset, produce
+from harness.wire import error_name, fetch, list_offset, produce
 from ledger import LedgerProducer, verify
 
 pytestmark = pytest.mark.timeout(300)
@@ -66,6 +66,15 @@ def test_a_follower_refuses_and_names_no_offset(cluster):
     follower = ({1, 2, 3} - {cluster.leader("t")}).pop()
     with cluster.brokers[follower].wire() as wire:
         assert code(produce(wire, "t", batches.batch([b"x"]))) == "NOT_LEADER_OR_FOLLOWER"
+
+
+@pytest.mark.ottla_only("a follower of Kafka lets such a consumer reset its offset")
+def test_a_follower_resets_no_consumer_that_may_take_it_for_the_leader(cluster):
+    cluster.create("t")
+    follower = ({1, 2, 3} - {cluster.leader("t")}).pop()
+    with cluster.brokers[follower].wire() as wire:
+        eventually(lambda: code(fetch(wire, "t", 5, leader_epoch=0)) == "OFFSET_OUT_OF_RANGE")
+        assert code(fetch(wire, "t", 5)) == "NOT_LEADER_OR_FOLLOWER"
 
 
 @pytest.mark.smoke

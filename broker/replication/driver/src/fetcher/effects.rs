@@ -112,6 +112,10 @@ impl ReplicaFetcher {
             let flushed = self.with_log(target, |log, _| {
                 Some(log.flushed_offset()).filter(|flushed| *flushed >= log.log_end_offset())
             });
+            if flushed == Some(None) {
+                // The follower fetches nothing until a sync succeeds, so writes would wait for it.
+                target.replica.report_stall();
+            }
             self.complete(target, flushed.flatten(), Fetcher::handle_flushed);
         }
     }

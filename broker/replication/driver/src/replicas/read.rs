@@ -214,7 +214,13 @@ impl ReplicaState {
         let leader = match &mut self.role {
             Role::Leader(leader) => leader,
             Role::Follower { high_watermark, .. } if request.any_replica && !self.tier.must_resume => {
-                return read_visible(log, request, *high_watermark);
+                return match read_visible(log, request, *high_watermark) {
+                    // Without an epoch, the consumer may take this replica for the leader, and would reset its offset.
+                    Err(Failure::OutOfRange { .. }) if request.current_leader_epoch.is_none() => {
+                        Err(ErrorCode::NotLeaderOrFollower.into())
+                    }
+                    read => read,
+                };
             }
             Role::Follower { .. } => return Err(ErrorCode::NotLeaderOrFollower.into()),
         };
