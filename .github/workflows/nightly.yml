@@ -28,7 +28,7 @@ jobs:
     env:
       STEP: ${{ matrix.step }}
       # Some tests of these steps need Karapace, or a Kubernetes other than kind.
-      OTTLA_ALLOW_SKIP: kubernetes-long registry release
+      OTTLA_ALLOW_SKIP: kubernetes kubernetes-long registry release
     steps:
       # The tests of upgrades build earlier releases from the history.
       - uses: actions/checkout@v4
@@ -37,7 +37,7 @@ jobs:
       - name: Run the step
         run: |
           wrapper=()
-          case $STEP in kubernetes-long | registry | image) wrapper=(.ci/kind) ;; esac
+          case $STEP in kubernetes* | registry | image) wrapper=(.ci/kind) ;; esac
           sudo --preserve-env env "PATH=$PATH" "HOME=$HOME" "${wrapper[@]}" .ci/run --long "$STEP"
       - name: Pack the logs
         if: failure()

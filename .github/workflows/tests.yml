@@ -13,9 +13,6 @@ jobs:
   tests:
     runs-on: ubuntu-24.04
     timeout-minutes: 150
-    env:
-      # Some tests stop nodes or read volumes, which they cannot do with kind.
-      OTTLA_ALLOW_SKIP: kubernetes
     steps:
       - uses: actions/checkout@v4
         with: {fetch-depth: 0, persist-credentials: false}

@@ -4,11 +4,11 @@
 # The test command without arguments. Its prerequisites are those that README.md lists.
 QUICK_STEPS=(unit smoke)
 # If the simulation is selected after one of these steps, it runs beside them and uses the time in which they wait.
-WAITING_STEPS=(compatibility clients cluster console chaos kubernetes)
+WAITING_STEPS=(compatibility main console chaos operator)
 OTHER_STEPS=(fmt prose lint deny clippy segments charts optimize "${WAITING_STEPS[@]}" seeds)
 LONG_STEPS=(
-  upgrade chaos-all chaos-tls alerts sasl-ssl clients-long buckets registry flink upstream kubernetes-long fuzz
-  simulation capacity soak image release containers platforms
+  clients cluster kubernetes bugs upgrade chaos-all chaos-tls alerts sasl-ssl clients-long buckets registry flink
+  upstream kubernetes-long fuzz simulation capacity soak image release containers platforms
 )
 
 is_among() { # word, list...
@@ -19,7 +19,7 @@ is_among() { # word, list...
 prerequisites_of() { # step
   local rust="cargo cc" clients="cargo cc python jdk mvn"
   case $1 in
-    fmt | clippy | unit | crate | deny | optimize | seeds | fuzz | simulation | platforms) echo "$rust" ;;
+    fmt | clippy | unit | crate | deny | optimize | seeds | bugs | fuzz | simulation | platforms) echo "$rust" ;;
     prose) echo python git ;;
     smoke | segments | generate) echo "$clients" ;;
     lint) echo "$clients git go node shellcheck" ;;
@@ -28,12 +28,12 @@ prerequisites_of() { # step
     console-*) echo "$clients chromium" ;;
     chaos | chaos-tls) echo "$clients go" ;;
     chaos-all | alerts) echo "$clients go prometheus" ;;
-    kubernetes* | image) echo "$clients busybox go prometheus" ;;
+    operator | kubernetes* | image) echo "$clients busybox go prometheus" ;;
     release) echo "$clients bash-static busybox chromium go prometheus" ;;
     containers) echo "$clients bash-static busybox go node openssl" ;;
     buckets) echo "$clients go node" ;;
     registry) echo "$clients busybox go mariadb openssl prometheus" ;;
-    cluster) echo "$clients go jq kcat mkfs.xfs openssl" ;;
+    main | cluster) echo "$clients go jq kcat mkfs.xfs openssl" ;;
     clients-long) echo "$clients go jq kcat openssl prometheus" ;;
     *) echo "$clients go jq kcat openssl" ;;
   esac

@@ -69,8 +69,10 @@ use_optimized_broker() {
   export OTTLA_TEST_PROGRAMS=$LOGS/programs
 }
 
-# The simulation with optimization: a fixed range of seeds, new seeds, and every planted bug.
-step_seeds() { cargo test "${OPTIMIZED[@]}" -- --ignored; }
+# The simulation with optimization: the first seeds, and a round from OTTLA_TEST_SEED on.
+step_seeds() { cargo test "${OPTIMIZED[@]}" -- --ignored --skip every_planted_bug; }
+
+step_bugs() { cargo test "${OPTIMIZED[@]}" -- --ignored every_planted_bug; }
 
 # Kafka's own tool reads the segments and indexes that the storage layer writes.
 step_segments() {
@@ -85,17 +87,29 @@ step_charts() { tests/kubernetes/check; }
 # The chart and the operator on a real Kubernetes, where there is one.
 step_kubernetes() { tests/kubernetes/run -- ${PYTEST_ARGS[@]+"${PYTEST_ARGS[@]}"}; }
 
+# The main job of the operator: an installation, Topics, Users, scaling and restarts under load.
+step_operator() {
+  tests/kubernetes/run -- test_{install,restarts,scaling,topics,users}.py ${PYTEST_ARGS[@]+"${PYTEST_ARGS[@]}"}
+}
+
 # The client tests with the mark `smoke`, for one broker and for three. They need no program beyond a JDK and Maven.
 step_smoke() {
   install_python && install_kafka && install_java_programs && select_broker || return
   pytest_in clients -n "${OTTLA_TEST_JOBS:-4}" -m smoke
 }
 
+# The client tests of the main job of each part. `smoke` has just run a few of them.
+step_main() {
+  local files
+  mapfile -t files < <(grep -v '^#' tests/clients/main.txt)
+  run_clients "${files[@]}" -m 'not smoke'
+}
+
 # Real clients against a real broker process.
-step_clients() { run_clients --ignore-glob='test_cluster*.py' ${WITHOUT_SMOKE:+-m 'not smoke'}; }
+step_clients() { run_clients --ignore-glob='test_cluster*.py'; }
 
 # Three broker processes: failover, restarts, reassignment.
-step_cluster() { run_clients $(cd tests/clients && echo test_cluster*.py) ${WITHOUT_SMOKE:+-m 'not smoke'}; }
+step_cluster() { run_clients $(cd tests/clients && echo test_cluster*.py); }
 
 # The web console, in Chromium and over plain HTTP. Chromium fails its requests when a network interface changes, as
 # when a container starts, so the tests get a network of their own where that is permitted.

@@ -44,8 +44,8 @@ may_skip() { # name
 count() { # step, log, status
   local step=$1 log=$2 status=$3 passed failed
   case $step in
-    unit | seeds | segments | crate) passed=$(sum "$log" '^test result:.* ([0-9]+) passed.*'); failed=$(sum "$log" '^test result:.* ([0-9]+) failed.*') ;;
-    smoke | clients* | cluster | console | chaos | kubernetes* | compatibility | upgrade | registry | flink | upstream | sasl-ssl | image | release)
+    unit | seeds | bugs | segments | crate) passed=$(sum "$log" '^test result:.* ([0-9]+) passed.*'); failed=$(sum "$log" '^test result:.* ([0-9]+) failed.*') ;;
+    smoke | main | operator | clients* | cluster | console | chaos | kubernetes* | compatibility | upgrade | registry | flink | upstream | sasl-ssl | image | release)
       # The duration distinguishes pytest's summary from counts in the output of a failed test.
       passed=$(sum "$log" '^(.*[ ,])?([0-9]+) passed.* in [0-9.]+s.*' 2)
       failed=$(($(sum "$log" '^(.*[ ,])?([0-9]+) failed.* in [0-9.]+s.*' 2) + $(sum "$log" '^(.*[ ,])?([0-9]+) errors?(,.*)? in [0-9.]+s.*' 2))) ;;

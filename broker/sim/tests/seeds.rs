@@ -1,4 +1,4 @@
-//! Runs the simulation. These tests need optimization, so only `tests/run seeds` includes them.
+//! Runs the simulation. These tests need optimization, so only `tests/run seeds bugs` includes them.
 
 use std::collections::BTreeMap;
 use std::process::Command;
