@@ -23,7 +23,7 @@ from nemesis import network as _network
 from nemesis import racks as _racks
 from nemesis.faults import FAULTS
 from nemesis.plan import CLIENT_KINDS, PROXY_KINDS
-from queues import Queues, has_queues
+from queues import Queues
 from report import render
 from transactions import Transactions
 from world import tls
@@ -103,10 +103,7 @@ class Run:
         try:
             self.world.start()
             self.note("brokers are up")
-            if has_queues(self.world):
-                self.queues = Queues(self.world, BACK_TIMEOUT)
-            else:
-                self.note("no queue load: the cluster lacks share.version 2")
+            self.queues = Queues(self.world, BACK_TIMEOUT)
             if options.drills:
                 self._run_drills()
             else:

@@ -32,13 +32,6 @@ GROUP_SETTINGS = {
 }
 
 
-def has_queues(world: World) -> bool:
-    answer = world.cluster.ask("ApiVersions", {"ClientSoftwareName": "chaos", "ClientSoftwareVersion": "1"}, 3)
-    assert answer and answer["ErrorCode"] == 0, answer
-    features = answer.get("FinalizedFeatures", [])
-    return any(row["Name"] == "share.version" and row["MaxVersionLevel"] >= 2 for row in features)
-
-
 class Queues:
     """Starts the load. `timeout` bounds each wait for progress, in seconds."""
 

@@ -124,18 +124,6 @@ def test_a_refused_queue_leaves_nothing_behind(shell):
     assert shell.is_untouched()
 
 
-@pytest.mark.long
-def test_a_low_feature_level_names_the_command_that_raises_it(start_broker, tmp_path, name):
-    broker = start_broker(SETTINGS)
-    with broker.wire() as wire:
-        update = {"Feature": "share.version", "MaxVersionLevel": 2, "UpgradeType": 3}
-        assert wire.call("UpdateFeatures", FeatureUpdates=[update])["ErrorCode"] == 0
-    shell = QueueShell(tmp_path, broker.bootstrap, name)
-    (advice,) = re.findall("`(.*)`", shell("ottla queue create $Q", status=1).decode())
-    assert shell.is_untouched()
-    shell(f"{advice} && ottla queue create $Q")
-
-
 def test_the_counts_follow_keys_delays_the_limit_and_a_pause(shell):
     shell("ottla queue create $Q --order-by-key && ottla produce $Q --key-separator : a:1 a:2 b:3 c:4")
     shell("ottla produce $Q -H ottla-deliver-after=3600000 later")

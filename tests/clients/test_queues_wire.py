@@ -235,7 +235,7 @@ def test_invalid_settings_are_refused(wire, name):
         assert alter_config(wire, GROUP_CONFIG, name, {key: value})["ErrorCode"] == ERRORS["INVALID_CONFIG"]
 
 
-def test_sessions_members_and_the_feature_have_limits(start_broker):
+def test_sessions_and_members_have_limits(start_broker):
     small = start_broker(SETTINGS | {"group.share.max.share.sessions": 1, "group.share.max.size": 2})
     with small.wire() as wire:
         create_topic(wire, "t")
@@ -243,10 +243,6 @@ def test_sessions_members_and_the_feature_have_limits(start_broker):
         assert second.call("ShareFetch")["ErrorCode"] == SESSION_LIMIT
         third = wire.call("ShareGroupHeartbeat", GroupId="g", MemberId="m", SubscribedTopicNames=["t"])
         assert third["ErrorCode"] == ERRORS["GROUP_MAX_SIZE_REACHED"]
-        updates = [[{"Feature": "share.version", "UpgradeType": kind}] for kind in (2, 3)]
-        assert [wire.call("UpdateFeatures", FeatureUpdates=it)["ErrorCode"] == 0 for it in updates] == [False, True]
-        assert first.call("ShareFetch")["ErrorCode"] == ERRORS["UNSUPPORTED_VERSION"]
-        assert "share.version" in alter_config(wire, GROUP_CONFIG, "g", {COPY: "true"})["ErrorMessage"]
 
 
 def test_a_million_delayed_records_fit_a_small_broker_and_hold_up_no_other(start_broker):

@@ -2,8 +2,8 @@
 # The steps of `tests/run --long`. Each draws its inputs from OTTLA_TEST_SEED, and leaves the logs and the data of a
 # failure in $LOGS.
 
-# The builds from which a rolling upgrade must work, in both directions: 0.3.0, 0.4.0 and 0.5.0.
-RELEASED_COMMITS=(4633718 b5b65aa7 2ade09df)
+# The builds from which a rolling upgrade must work, in both directions: 0.5.0.
+RELEASED_COMMITS=(2ade09df)
 
 step_simulation() {
   cargo run -q --locked --profile sim -p ottla-sim -- --seconds "${OTTLA_TEST_SIM_SECONDS:-300}" --from "$OTTLA_TEST_SEED"

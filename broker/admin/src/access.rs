@@ -3,8 +3,7 @@
 use ottla_client::{Admin, ClientError, ConfigResource, ResourceKind};
 use ottla_metadata::authorizer::{Authorizer, Requester, Rule};
 use ottla_metadata::{Acls, feature};
-use ottla_types::ErrorCode;
-use ottla_types::acl::{Acl, AclFilter, Operation, Resource};
+use ottla_types::acl::{AclFilter, Operation, Resource};
 use ottla_types::security::Principal;
 use std::net::IpAddr;
 
@@ -58,16 +57,4 @@ async fn read_acls(admin: &Admin, metadata_version: i32) -> Result<Acls, ClientE
     let mut acls: Acls = admin.describe_acls(&AclFilter::default()).await?.into_iter().collect();
     acls.set_metadata_version(metadata_version);
     Ok(acls)
-}
-
-/// The stored ACLs for networks, which take effect when the feature level is raised.
-pub async fn dormant_acls(admin: &Admin) -> Result<Vec<Acl>, ClientError> {
-    let level = metadata_version(admin).await?;
-    if !(feature::SECURITY_RECORDS..feature::NETWORK_ACLS).contains(&level) {
-        return Ok(Vec::new());
-    }
-    match read_acls(admin, level).await {
-        Err(error) if error.code() == Some(ErrorCode::SecurityDisabled) => Ok(Vec::new()),
-        read => Ok(read?.dormant().into_iter().cloned().collect()),
-    }
 }

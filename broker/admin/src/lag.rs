@@ -115,7 +115,7 @@ pub async fn of_group(
     Ok(GroupLag { partitions: rows.collect(), has_hidden_topics: progress.has_hidden_topics })
 }
 
-/// Kafka and older versions report no progress. The lag is then the plain subtraction in all visible topics.
+/// Kafka reports no progress. The lag is then the plain subtraction in all visible topics.
 async fn progress(admin: &Admin, group: &GroupDescription) -> Result<GroupProgress, ClientError> {
     Ok(admin.group_progress(&group.id).await?.unwrap_or_default())
 }

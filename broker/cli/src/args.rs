@@ -49,7 +49,7 @@ impl ConnectArgs {
 
     async fn checked_admin(&self) -> Result<(Admin, MetadataState), ClientError> {
         let admin = Admin::new(self.connect().await?);
-        // Apache Kafka and older versions of Ottla cannot be checked.
+        // Apache Kafka cannot be checked.
         let state = admin.check_metadata().await.unwrap_or(MetadataState::Current);
         if let MetadataState::NoQuorum(reason) | MetadataState::Unconfirmed(reason) = &state {
             note!("warning: the metadata may be stale: {reason}");

@@ -70,12 +70,6 @@ impl Error {
 impl From<ClientError> for Error {
     fn from(error: ClientError) -> Self {
         use ErrorCode::*;
-        if let ClientError::Unsupported { address, .. } = &error {
-            return Self::new(
-                StatusCode::NOT_IMPLEMENTED,
-                format!("The broker at {address} runs an older version. Finish the upgrade, or use the CLI."),
-            );
-        }
         let (status, advice) = match error.code() {
             Some(
                 TopicAuthorizationFailed

@@ -2,65 +2,41 @@
 
 use ottla_access::gateway::Gateway;
 use ottla_admin::text;
-use ottla_client::ClientError;
 use std::cell::RefCell;
-use std::collections::BTreeMap;
-
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum Absence {
-    Silent,
-    /// The broker runs, but its version cannot act for a user of the console.
-    Older,
-}
-
-impl Absence {
-    pub fn of(error: &ClientError) -> Self {
-        if matches!(error, ClientError::Unsupported { .. }) { Self::Older } else { Self::Silent }
-    }
-}
+use std::collections::BTreeSet;
 
 /// The brokers that have failed to answer during a request.
 #[derive(Default)]
-pub struct MissingBrokers(RefCell<BTreeMap<i32, Absence>>);
+pub struct MissingBrokers(RefCell<BTreeSet<i32>>);
 
 impl MissingBrokers {
-    pub fn insert(&self, id: i32, absence: Absence) {
-        self.0.borrow_mut().insert(id, absence);
-    }
-
-    pub fn get(&self, id: i32) -> Option<Absence> {
-        self.0.borrow().get(&id).copied()
+    pub fn insert(&self, id: i32) {
+        self.0.borrow_mut().insert(id);
     }
 
     pub fn contains(&self, id: i32) -> bool {
-        self.get(id).is_some()
+        self.0.borrow().contains(&id)
     }
 
     pub fn is_empty(&self) -> bool {
         self.0.borrow().is_empty()
     }
 
-    pub fn ids(&self, absence: Absence) -> Vec<i32> {
-        self.0.borrow().iter().filter(|(_, it)| **it == absence).map(|(id, _)| *id).collect()
+    pub fn ids(&self) -> Vec<i32> {
+        self.0.borrow().iter().copied().collect()
     }
 
-    /// The subject of a sentence about the brokers that are missing for this reason.
-    pub fn named(&self, absence: Absence) -> Option<String> {
-        match &self.ids(absence)[..] {
+    /// The subject of a sentence about these brokers.
+    pub fn named(&self) -> Option<String> {
+        match &self.ids()[..] {
             [] => None,
             [id] => Some(format!("broker {id}")),
             ids => Some(format!("brokers {}", text::ids(ids).replace(',', ", "))),
         }
     }
 
-    pub fn warnings(&self) -> impl Iterator<Item = String> {
-        let silent = self
-            .named(Absence::Silent)
-            .map(|brokers| format!("This page is incomplete, because {brokers} did not respond."));
-        let older = self.named(Absence::Older).map(|brokers| {
-            format!("This page leaves out {brokers}, whose version has no console. Finish the upgrade.")
-        });
-        silent.into_iter().chain(older)
+    pub fn warning(&self) -> Option<String> {
+        self.named().map(|brokers| format!("This page is incomplete, because {brokers} did not respond."))
     }
 }
 

@@ -3,7 +3,7 @@
 use crate::App;
 use crate::clients::{REQUEST_TIMEOUT, UserClient};
 use crate::error::{Error, Result, only};
-use crate::gaps::{Absence, MissingBrokers, cut_off_warning};
+use crate::gaps::{MissingBrokers, cut_off_warning};
 use crate::login::Identity;
 use crate::pages::needs;
 use crate::params::Params;
@@ -78,7 +78,7 @@ impl Visit {
     pub fn warnings(&self) -> Vec<String> {
         cut_off_warning(&self.app.gateway)
             .into_iter()
-            .chain(self.missing.warnings())
+            .chain(self.missing.warning())
             .chain(self.omissions.borrow().clone())
             .collect()
     }
@@ -107,11 +107,10 @@ impl Visit {
         let results = join_all(ids.iter().map(|id| tokio::time::timeout(BROKER_TIMEOUT, ask(*id)))).await;
         let mut answers = BTreeMap::new();
         for (id, result) in ids.into_iter().zip(results) {
-            match result.map(|answer| answer.map_err(|error| (Absence::of(&error), Error::from(error)))) {
+            match result.map(|answer| answer.map_err(Error::from)) {
                 Ok(Ok(answer)) => _ = answers.insert(id, answer),
-                Ok(Err((_, error))) if error.is_denial() => return Err(error),
-                Ok(Err((absence, _))) => self.missing.insert(id, absence),
-                Err(_) => self.missing.insert(id, Absence::Silent),
+                Ok(Err(error)) if error.is_denial() => return Err(error),
+                _ => self.missing.insert(id),
             }
         }
         Ok(answers)

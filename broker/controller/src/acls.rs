@@ -2,9 +2,9 @@
 
 use super::draft::Draft;
 use super::{Controller, ControllerResult, Reply};
+use ottla_metadata::Acls;
 use ottla_metadata::memory::Use;
 use ottla_metadata::record::{AccessControlEntry, RemoveAccessControlEntry};
-use ottla_metadata::{Acls, feature};
 use ottla_types::acl::{Acl, AclFilter, HostPattern};
 use ottla_types::limits::ACLS_CHANGED_PER_REQUEST;
 use ottla_types::{ApiError, ErrorCode};
@@ -25,7 +25,6 @@ impl Controller {
 
     /// Returns false if the ACL exists already.
     pub(super) fn create_acl(&self, draft: &mut Draft, acl: &Acl) -> Result<bool, ApiError> {
-        self.require_metadata_version(feature::SECURITY_RECORDS, "creating ACLs")?;
         acl.validate().map_err(|error| ApiError::new(error.code(), error.to_string()))?;
         let existing = draft.image.acls();
         if existing.contains(acl) {
@@ -34,7 +33,6 @@ impl Controller {
         if acl.names_network() {
             let invalid = |error| ApiError::new(ErrorCode::InvalidRequest, format!("The host {error}."));
             acl.host.parse::<HostPattern>().map_err(invalid)?;
-            self.require_metadata_version(feature::NETWORK_ACLS, "an ACL for a network")?;
         }
         if draft.records.len() >= ACLS_CHANGED_PER_REQUEST {
             let message = format!("Cannot create more than {ACLS_CHANGED_PER_REQUEST} ACLs in one request.");

@@ -8,7 +8,7 @@ use super::draft::Draft;
 use super::{Controller, ControllerResult, Reply, is_valid_topic_name, moves, sweep};
 use ottla_metadata::record::{self, PartitionChange, brokers, directory_bytes, topic_id_bytes};
 use ottla_metadata::recovery::Generation;
-use ottla_metadata::{ConfigResource, Image, LOST_DIRECTORY, PartitionImage, feature};
+use ottla_metadata::{ConfigResource, Image, LOST_DIRECTORY, PartitionImage};
 use ottla_types::{
     ApiError, BrokerId, DirectoryId, ErrorCode, INTERNAL_TOPICS, LeaderEpoch, ProducerId, TopicId,
     TopicIdPartition, TopicPartition, Uuid, is_internal_topic,
@@ -191,13 +191,6 @@ impl Adopter {
     fn adopt_tier(&mut self, topic: TopicId, log: &ReportedLog) {
         let known = self.draft.image.latest_tier(topic).map(|tier| tier.tier_id);
         let Some(tier_id) = log.tier_id.filter(|_| log.tier_id > known) else { return };
-        // The log proves that the lost metadata had this level.
-        if self.draft.image.feature(feature::METADATA_VERSION) < feature::TIERED_STORAGE {
-            self.draft.push(record::FeatureLevel {
-                name: feature::METADATA_VERSION.to_owned(),
-                level: feature::TIERED_STORAGE,
-            });
-        }
         let resource = ConfigResource::topic(&*log.partition.topic);
         self.draft.push(record::Config {
             resource_type: resource.kind.id(),

@@ -122,7 +122,6 @@ impl Controller {
             validate_configs::check(resource.kind, &resource.name, key, value)?;
             super::share_configs::check(&draft.image, &self.config.file, key, value)?;
             validate_configs::check_listener(&draft.image, key)?;
-            self.check_mirror_setting(key)?;
             Self::check_default_policy(&draft.image, key, value)?;
             self.check_placement_setting(&resource.name, key, value)?;
         }

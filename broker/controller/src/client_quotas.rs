@@ -2,7 +2,6 @@
 
 use super::draft::Draft;
 use super::{Controller, ControllerResult, Reply};
-use ottla_metadata::feature;
 use ottla_metadata::footprint::quota_bytes;
 use ottla_metadata::memory::Use;
 use ottla_metadata::quota::{QuotaAlteration, QuotaValue};
@@ -33,7 +32,6 @@ impl Controller {
     }
 
     fn check_quota_request(&self, entities: usize) -> Result<(), ApiError> {
-        self.require_metadata_version(feature::SECURITY_RECORDS, "storing client quotas")?;
         if entities > QUOTA_ENTITIES_PER_REQUEST {
             let message = format!("A request can alter at most {QUOTA_ENTITIES_PER_REQUEST} quota entities.");
             return Err(ApiError::new(ErrorCode::PolicyViolation, message));

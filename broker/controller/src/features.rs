@@ -3,7 +3,7 @@
 use super::{Controller, ControllerResult, Reply};
 use ottla_metadata::feature;
 use ottla_metadata::record::FeatureLevel;
-use ottla_types::{ApiError, ErrorCode, SHARE_STATE_TOPIC};
+use ottla_types::{ApiError, ErrorCode};
 use std::collections::BTreeSet;
 
 /// A feature's new level.
@@ -53,19 +53,6 @@ impl Controller {
         self.finish(draft, Reply::UpdateFeatures(Ok(())))
     }
 
-    /// Fails unless every broker can read the records that `action` would write.
-    pub(super) fn require_metadata_version(&self, required: i32, action: &str) -> Result<(), ApiError> {
-        let (name, level) = (feature::METADATA_VERSION, self.image.feature(feature::METADATA_VERSION));
-        if level >= required {
-            return Ok(());
-        }
-        let message = format!(
-            "The cluster runs at {name} {level}; {action} requires level {required}. Once all brokers are \
-             upgraded, run `ottla cluster features --set {name}={required}`, which cannot be undone."
-        );
-        Err(ApiError::new(ErrorCode::UnsupportedVersion, message))
-    }
-
     fn check_feature(&self, update: &FeatureUpdate) -> Result<(), ApiError> {
         let name = &update.name;
         let level = update.level;
@@ -106,9 +93,6 @@ impl Controller {
         match update.upgrade_type {
             UpgradeType::Upgrade if level < current => {
                 invalid("Can't downgrade the version of this feature without setting the upgrade type to either safe or unsafe downgrade.".to_owned())
-            }
-            UpgradeType::SafeDowngrade if name == feature::SHARE_VERSION && level < current && self.image.topic_id(SHARE_STATE_TOPIC).is_some() => {
-                invalid("Share groups have been used, and older brokers would ignore them; only an unsafe downgrade is possible.".to_owned())
             }
             UpgradeType::SafeDowngrade | UpgradeType::UnsafeDowngrade if level > current => {
                 invalid("Can't downgrade to a newer version.".to_owned())

@@ -33,6 +33,7 @@ mod heartbeat;
 mod invariants;
 pub mod membership;
 mod metadata_progress;
+mod migration;
 mod mirrors;
 mod move_away;
 mod moves;
@@ -108,6 +109,7 @@ pub struct Controller {
     mutation_quota: MutationQuota,
     move_pace: moves::Pace,
     allowances: allowances::Allowances,
+    migration: migration::Migration,
     /// When this controller took over, monotonic milliseconds.
     since_ms: u64,
     /// The time of the last [`observe_quorum`](Self::observe_quorum).
@@ -144,6 +146,7 @@ impl Controller {
             random,
             permit_deadlines,
             allowances: allowances::Allowances::default(),
+            migration: migration::Migration::default(),
             balance_at_ms,
             since_ms: now_ms,
             repair_at_ms: now_ms,
@@ -189,6 +192,9 @@ impl Controller {
     /// Handles a request. The caller must propose the returned records or discard the controller.
     pub fn handle(&mut self, now_ms: u64, request: Request) -> ControllerResult {
         self.checked(|controller| {
+            if controller.image.is_outdated() {
+                return controller.migrate(now_ms, request);
+            }
             let outcome = controller.dispatch(now_ms, request);
             controller.move_pace.observe(now_ms, &controller.image, !outcome.records.is_empty());
             controller.end_completed_permits(now_ms, outcome)
@@ -271,6 +277,9 @@ impl Controller {
     /// When [`tick`](Self::tick) should be called next, monotonic milliseconds.
     #[must_use]
     pub fn poll_timeout(&self) -> Option<u64> {
+        if self.image.is_outdated() {
+            return None;
+        }
         let unfenced = |id| self.image.broker(id).is_some_and(|broker| !broker.fenced);
         let sessions = self.sessions.iter().filter(|(id, _)| unfenced(*id));
         let sessions = sessions.map(|(_, session)| session.deadline_ms(&self.config));
@@ -285,6 +294,9 @@ impl Controller {
 
     /// Expires sessions and permits, advances move plans, and runs automatic preferred leader election.
     pub fn tick(&mut self, now_ms: u64) -> ControllerResult {
+        if self.image.is_outdated() {
+            return ControllerResult::reply(Reply::Done);
+        }
         self.checked(|controller| controller.handle_timeouts(now_ms))
     }
 

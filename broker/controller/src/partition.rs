@@ -12,7 +12,7 @@
 //!   data.
 
 use ottla_metadata::record::{PartitionChange, broker_list, brokers, directory_bytes};
-use ottla_metadata::{Image, LOST_DIRECTORY, PartitionImage, feature};
+use ottla_metadata::{Image, LOST_DIRECTORY, PartitionImage};
 use ottla_types::{BrokerId, DirectoryId, fail_point};
 
 /// How a leader may be chosen.
@@ -250,8 +250,7 @@ impl<'a> PartitionUpdate<'a> {
     /// The ELR is valid only while the high watermark cannot advance. This runs after the election, which may
     /// itself bring the ISR up to `min.insync.replicas`.
     fn expire_eligible(&mut self) {
-        let Some(leader) = self.image.broker(self.leader) else { return };
-        if !self.is_confirmed && leader.supports(feature::ISR_CONFIRMATION) {
+        if !self.is_confirmed || self.image.broker(self.leader).is_none() {
             return;
         }
         if self.isr.len() >= self.min_insync_replicas.min(self.replicas.len()) {

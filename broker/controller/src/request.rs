@@ -156,6 +156,9 @@ pub enum Request {
 /// The reply to the corresponding [`Request`]. Per-item results are in request order.
 #[derive(Debug, Clone, PartialEq, serde::Serialize, serde::Deserialize)]
 pub enum Reply {
+    /// The controller cannot decide yet. The caller gets `NOT_CONTROLLER` instead, and tries again.
+    #[serde(skip)]
+    Unavailable,
     /// The reply to a request that has no result.
     Done,
     RegisterBroker(Result<BrokerEpoch, ApiError>),

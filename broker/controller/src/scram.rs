@@ -4,7 +4,7 @@ use super::{Controller, ControllerResult, Reply};
 use ottla_metadata::footprint::credential_bytes;
 use ottla_metadata::memory::Use;
 use ottla_metadata::record::{RemoveUserScramCredential, UserScramCredential};
-use ottla_metadata::{Image, MetadataRecord, feature};
+use ottla_metadata::{Image, MetadataRecord};
 use ottla_types::scram::{ITERATIONS, ScramCredential, ScramMechanism};
 use ottla_types::security::Principal;
 use ottla_types::{ApiError, ErrorCode, limits};
@@ -27,19 +27,17 @@ impl Controller {
         for alteration in &alterations {
             *counts.entry(alteration.user.clone()).or_default() += 1;
         }
-        let supported = self.require_metadata_version(feature::SECURITY_RECORDS, "storing SCRAM credentials");
         let mut draft = self.draft();
         let mut results = Vec::new();
         for alteration in alterations {
             let Some((user, count)) = counts.remove_entry(&alteration.user) else { continue };
-            let record =
-                match supported.clone().and_then(|()| self.credential_record(&draft.image, alteration)) {
-                    Ok(_) if count > 1 => Err(ApiError::new(
-                        ErrorCode::DuplicateResource,
-                        "A user credential cannot be altered twice in the same request",
-                    )),
-                    record => record,
-                };
+            let record = match self.credential_record(&draft.image, alteration) {
+                Ok(_) if count > 1 => Err(ApiError::new(
+                    ErrorCode::DuplicateResource,
+                    "A user credential cannot be altered twice in the same request",
+                )),
+                record => record,
+            };
             results.push((user, record.map(|record| draft.push(record))));
         }
         self.finish(draft, Reply::AlterScramCredentials(results))

@@ -2,55 +2,16 @@
 
 use super::topics::names;
 use super::validate_configs::invalid;
-use ottla_metadata::feature::{DEAD_LETTERS, JOB_QUEUES, SHARE_GROUPS, SHARE_VERSION};
 use ottla_metadata::{Image, StaticSettings};
 use ottla_queues_core::{Filter, OffsetReset, dead_letter};
-use ottla_types::share::{
-    DEAD_LETTER_TOPIC, FILTER, GROUP_HEADER_ENABLE, JOB_RULES, KEY_ORDER, MAX_IN_FLIGHT, PAUSED, PREFETCH,
-    TOPICS, UNFINISHED_BYTES, topic_names,
-};
+use ottla_types::share::{DEAD_LETTER_TOPIC, FILTER, TOPICS, topic_names};
 use ottla_types::{ApiError, BrokerId, broker_key, is_internal_topic};
 use std::collections::BTreeMap;
 
 const MAX_DECLARED_TOPICS: usize = 100;
-const LOCK: &str = "share.record.lock.duration.ms";
-const MAX_LOCK: &str = "group.share.max.record.lock.duration.ms";
-/// The default of [`MAX_LOCK`] in 0.4.0, whose brokers would shorten a longer lock.
-const FORMER_MAX_LOCK_MS: i64 = 60_000;
 
-fn required_level(file: &StaticSettings, key: &str, value: &str) -> i32 {
-    match key {
-        TOPICS
-        | JOB_RULES
-        | PREFETCH
-        | MAX_IN_FLIGHT
-        | PAUSED
-        | KEY_ORDER
-        | FILTER
-        | UNFINISHED_BYTES
-        | GROUP_HEADER_ENABLE
-        | MAX_LOCK
-        | "group.share.min.record.lock.duration.ms" => JOB_QUEUES,
-        LOCK if !file.contains_key(MAX_LOCK)
-            && value.trim().parse().is_ok_and(|ms: i64| ms > FORMER_MAX_LOCK_MS) =>
-        {
-            JOB_QUEUES
-        }
-        _ if key.starts_with("errors.deadletterqueue.") => DEAD_LETTERS,
-        _ if key.starts_with("ottla.share.") || key.starts_with("ottla.delivery.") => SHARE_GROUPS,
-        _ => 0,
-    }
-}
-
-/// Checks a new value of any setting. Older brokers do not know some keys, so these need a feature level.
+/// Checks a new value of any setting.
 pub(super) fn check(image: &Image, file: &StaticSettings, key: &str, value: &str) -> Result<(), ApiError> {
-    let level = required_level(file, key, value);
-    if image.feature(SHARE_VERSION) < level {
-        return Err(invalid(format!(
-            "{key} requires {SHARE_VERSION} {level}. Once all brokers are upgraded, run \
-             `ottla cluster features --set {SHARE_VERSION}={level}`."
-        )));
-    }
     match (key, value.trim()) {
         ("share.auto.offset.reset", value) if OffsetReset::parse(value).is_none() => {
             Err(invalid(format!("{key} must be latest, earliest or by_duration:PnDTnHnMnS, not {value}")))

@@ -4,8 +4,8 @@
 //! them.
 
 use super::{Controller, ControllerResult, Reply};
+use ottla_metadata::NodeId;
 use ottla_metadata::record::{Preference, VotePreference};
-use ottla_metadata::{NodeId, feature};
 use ottla_types::{ApiError, BrokerId, DirectoryId, ErrorCode};
 
 impl Controller {
@@ -33,7 +33,6 @@ impl Controller {
         directory: DirectoryId,
         preference: Preference,
     ) -> Result<bool, ApiError> {
-        self.require_metadata_version(feature::VOTE_PREFERENCES, "changing voters")?;
         let voters = &self.image.membership().voters;
         let node = NodeId::new(id, directory);
         let is_voter = voters.contains(&node);

@@ -3,9 +3,6 @@
 use crate::{Offset, TimestampMs, TopicIdPartition};
 use serde::{Deserialize, Serialize};
 
-/// The first `ottla.metadata.version` with tiered storage.
-pub const FEATURE_LEVEL: i16 = 9;
-
 /// The topic setting that turns tiering on.
 pub const ENABLE: &str = "remote.storage.enable";
 

@@ -317,18 +317,17 @@ async fn shutdown_removes_topic_finalizers_in_terminating_namespaces() {
     assert_eq!(fixture.log.take(), ["PATCH /apis/ottla.dev/v1/namespaces/shop/topics/orders"]);
 }
 
-/// Creates a release ConfigMap that owns the Cluster and these Topics, and returns the hook's arguments.
+/// Gives the Cluster and these Topics to a release, and returns the hook's arguments.
 fn owned(fixture: &Fixture, topics: &[&str]) -> Hook {
-    fixture
-        .kubernetes
-        .put("/api/v1/namespaces/shop/configmaps/made", json!({"metadata": {"name": "made", "uid": "m"}}));
-    let owner = json!([{"apiVersion": "v1", "kind": "ConfigMap", "name": "made", "uid": "m"}]);
+    let values = json!({"metadata": {"name": "made", "labels": {"app.kubernetes.io/instance": "mine"}}});
+    fixture.kubernetes.put("/api/v1/namespaces/shop/configmaps/made", values);
+    let labels = json!({"ottla.dev/release": "mine"});
     let mut cluster = fixture.kubernetes.get(CLUSTER).unwrap();
-    cluster["metadata"]["ownerReferences"] = owner.clone();
+    cluster["metadata"]["labels"] = labels.clone();
     fixture.kubernetes.put(CLUSTER, cluster);
     for name in topics {
         let mut topic = topic(name);
-        topic["metadata"]["ownerReferences"] = owner.clone();
+        topic["metadata"]["labels"] = labels.clone();
         topic["metadata"]["finalizers"] = json!(["ottla.dev/topic"]);
         fixture.kubernetes.put(&format!("{TOPICS}/{name}"), topic);
     }

@@ -63,8 +63,8 @@ pub struct BucketView {
 /// Where the replicas of each topic may be, and how many of them it needs.
 #[derive(Debug, Clone, PartialEq, Eq, Default)]
 pub struct TopicRulesView {
-    /// The brokers' settings by topic, or `None` if the brokers are too old to report them.
-    pub stored: Option<BTreeMap<String, TopicRules>>,
+    /// The brokers' settings by topic.
+    pub stored: BTreeMap<String, TopicRules>,
     /// The `spec.placement.racks` of the Topic resources, which the brokers may not have yet.
     pub declared: BTreeMap<String, Vec<String>>,
 }
@@ -73,7 +73,7 @@ impl TopicRulesView {
     /// The racks that may receive replicas of `topic`; empty if all may.
     #[must_use]
     pub fn racks(&self, topic: &str) -> &[String] {
-        let stored = || Some(&self.stored.as_ref()?.get(topic)?.racks);
+        let stored = || Some(&self.stored.get(topic)?.racks);
         self.declared.get(topic).or_else(stored).map(Vec::as_slice).unwrap_or_default()
     }
 }
@@ -266,10 +266,8 @@ pub struct BrokersView {
     pub dynamic: Properties,
     /// The feature levels. The supported ones are those of whichever broker responded.
     pub features: Vec<FeatureLevel>,
-    /// Describes the stored ACLs for networks that a higher level would bring into effect; `None` if there are none.
-    pub dormant_acls: Option<String>,
-    /// The plans of the controller's reassignment executor, or `None` if the brokers or their level lack it.
-    pub move_plans: Option<Vec<MovePlanStatus>>,
+    /// The plans of the controller's reassignment executor.
+    pub move_plans: Vec<MovePlanStatus>,
     /// `None` if the balancer did not answer.
     pub balance: Option<ottla_types::balance::Status>,
     /// The effect of each loss, or the error of that request. `None` if the brokers are too old to report it.

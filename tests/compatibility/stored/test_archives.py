@@ -15,6 +15,7 @@ from .archive import ARCHIVES, LAYOUTS, RELEASES, REOPENED_MS, TIER_LEVEL, store
 from .usage import reopened
 from .workload import ONE_BROKERS_VALUE
 
+LOWEST_LEVELS = {METADATA_VERSION: 9, "share.version": 3}
 DAY_MS = 86_400_000
 TEN_YEARS_MS = 10 * 365 * DAY_MS
 # Whether the machine rebooted matters only after a crash.
@@ -27,7 +28,9 @@ def test_an_archive_opens_whole_and_stays_usable(release, layout, is_rebooted):
     with reopened(Ottla.binary(), f"{release}-{layout}", REOPENED_MS, is_rebooted) as usage:
         cluster = usage.cluster
         assert usage.state["cluster"]["levels"][METADATA_VERSION] == RELEASES[release]
-        state.assert_same(state.describe(cluster), usage.state)
+        migrated = usage.state["cluster"] | {"levels": usage.state["cluster"]["levels"] | LOWEST_LEVELS}
+        found = state.describe(cluster)
+        state.assert_same({section: found[section] for section in usage.state}, usage.state | {"cluster": migrated})
         usage.verify_records()
 
         usage.log_in_as_stored_users()
@@ -41,7 +44,7 @@ def test_an_archive_opens_whole_and_stays_usable(release, layout, is_rebooted):
         usage.continue_uploading()
         usage.resume_queues()
         with cluster.anyone() as wire:
-            assert finalized_levels(wire) == usage.state["cluster"]["levels"], "only an administrator raises a level"
+            assert finalized_levels(wire) == migrated["levels"], "only an administrator raises the other levels"
         raise_levels(cluster)
         usage.use_newest_features()
         usage.finish_move_plans()

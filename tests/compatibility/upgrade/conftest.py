@@ -5,7 +5,6 @@ import os
 from pathlib import Path
 
 import pytest
-from builds import METADATA_VERSION, BrokerOfBuild, finalized_levels
 
 from harness.brokers import Ottla
 
@@ -18,10 +17,3 @@ def released(request):
     assert path, "set OTTLA_TEST_RELEASED_BIN to the `ottla` binaries of released builds, separated by colons"
     assert not filecmp.cmp(path, Ottla.binary(), shallow=False), "OTTLA_BIN is the released binary"
     return path
-
-
-@pytest.fixture(scope="session")
-def released_level(released):
-    """The highest metadata version of the released build."""
-    with BrokerOfBuild(released, {}) as broker, broker.wire() as wire:
-        return finalized_levels(wire)[METADATA_VERSION]

@@ -1,7 +1,6 @@
 """The commands of a mirror, with the CLI of one build and the brokers of the other."""
 
 import functools
-import shutil
 
 import pytest
 from builds import BrokerOfBuild
@@ -9,20 +8,14 @@ from builds import BrokerOfBuild
 from harness import partitions as at
 from harness.brokers import Ottla
 from harness.cluster import Cluster
-from harness.kafka_source import PASSWORD, Source
-from harness.mirror import login_settings
 from harness.queues import Member
 from harness.standby import Side
 from harness.waiting import eventually
 
-MIRROR_LEVEL = 5
-
 
 @pytest.fixture(params=["old_brokers", "old_command"])
-def builds(request, released, released_level):
+def builds(request, released):
     """The binaries of the brokers and of the command."""
-    if released_level < MIRROR_LEVEL:
-        pytest.skip("this release has no mirrors")
     return (released, Ottla.binary()) if request.param == "old_brokers" else (Ottla.binary(), released)
 
 
@@ -72,23 +65,7 @@ def test_a_switch_that_is_repeated(builds, source, west):
     assert west.shell(f"ottla consume t --from-beginning -n 3 -b {source.bootstrap}") == b"a\nb\nc\n"
 
 
-def test_a_backup_of_old_brokers_lacks_the_login_of_the_source(released, released_level, tmp_path):
-    if released_level < MIRROR_LEVEL:
-        pytest.skip("this release has no mirrors")
-    with Source("ottla", secure=True) as source, Cluster(make=functools.partial(BrokerOfBuild, released)) as cluster:
-        login = {"bootstrap.servers": source.address("SCRAM"), **login_settings(source.profile("SCRAM"))}
-        west = Side(tmp_path, cluster, source, login)
-        west("ottla cluster backup plain && ottla cluster backup full --with-mirror-credentials")
-        assert [PASSWORD.encode() in (tmp_path / name).read_bytes() for name in ("plain", "full")] == [False, True]
-        for broker in cluster.brokers.values():
-            broker.kill()
-        shutil.rmtree(broker.data_dirs[0] / "__cluster_metadata-0")
-        west(f"{released} recover --config {broker.config_path} --from-backup plain --execute")
-
-
-def test_a_switch_moves_the_queues_of_brokers_that_are_not_upgraded_yet(released, released_level, tmp_path):
-    if released_level < MIRROR_LEVEL:
-        pytest.skip("this release has no mirrors")
+def test_a_switch_moves_the_queues_of_brokers_that_are_not_upgraded_yet(released, tmp_path):
     make = functools.partial(BrokerOfBuild, released)
     with Cluster(make=make) as source, Cluster(make=make) as target:
         upgraded = target.add(4)

@@ -2,7 +2,7 @@
 
 import functools
 
-from builds import TOPIC, BrokerOfBuild, raise_levels
+from builds import TOPIC, BrokerOfBuild
 
 from harness.brokers import Ottla
 from harness.cluster import Cluster
@@ -10,10 +10,8 @@ from harness.tools import run
 from harness.waiting import eventually
 from harness.wire import describe_config
 
-MOVE_PLAN_LEVEL = 4
 
-
-def test_replicas_move_before_and_after_the_level_is_raised(released, released_level):
+def test_replicas_move_before_and_after_the_upgrade(released):
     with Cluster(3, {}, functools.partial(BrokerOfBuild, released)) as cluster:
 
         def ottla(words, check=True):
@@ -29,19 +27,11 @@ def test_replicas_move_before_and_after_the_level_is_raised(released, released_l
             ottla("cluster moves --cancel")
             return ottla("cluster plans", check=False)[1]
 
-        def assert_plans(output, count):
-            """Each call of `move` completes two plans, if the cluster's level has them."""
-            if released_level >= MOVE_PLAN_LEVEL:
-                assert output.count("completed") == count
-            else:
-                assert f"require ottla.metadata.version {MOVE_PLAN_LEVEL}" in output
-
-        assert_plans(move("released"), 2)
+        # Each call completes two plans.
+        assert move("released").count("completed") == 2
         for broker in cluster.brokers.values():
             broker.stop(120)
             broker.executable = Ottla.binary()
             broker.restart()
             eventually(lambda: cluster.is_whole("released"), 60)
-        assert_plans(move("upgraded"), 4)
-        raise_levels(cluster)
-        assert move("raised").count("completed") == (6 if released_level >= MOVE_PLAN_LEVEL else 2)
+        assert move("upgraded").count("completed") == 4

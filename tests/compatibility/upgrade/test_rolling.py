@@ -134,7 +134,7 @@ def test_a_cluster_is_upgraded_and_rolled_back_under_load(released):
         # Consecutive names have consecutive hash codes, so each broker coordinates one client of each kind.
         names, kinds = range(PARTITIONS), ("classic", "consumer")
         groups = [Group(cluster.bootstrap, f"{kind}-{n}", kind, ledger) for kind in kinds for n in names]
-        protocols = {"tv1": TV1, "tv2": TV2} if "transaction.version" in levels else {}
+        protocols = {"tv1": TV1, "tv2": TV2}
         loads = groups + [
             Transactions(cluster.bootstrap, f"{kind}-{n}", protocol, "transactions")
             for kind, protocol in protocols.items()

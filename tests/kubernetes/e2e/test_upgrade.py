@@ -1,7 +1,7 @@
 """The chart, upgraded from its previous version on a running cluster, and uninstalled."""
 
 import json
-import tarfile
+import subprocess
 import time
 
 import pytest
@@ -15,8 +15,8 @@ from harness.waiting import eventually
 
 pytestmark = [pytest.mark.operator, pytest.mark.long]
 
-# The chart as it was released last. The one in the tree has a higher version.
-PREVIOUS = ROOT / "tests" / "kubernetes" / "e2e" / "charts" / "ottla-0.1.0.tgz"
+# The commit of the last release.
+PREVIOUS = "2ade09df"
 VALUES = {"cluster": {"enabled": True, "spec": {"resources": {"requests": {"cpu": "20m", "memory": "64Mi"}}}},
           "topics": {"orders": {"partitions": 3, "replicationFactor": 3, "deletionPolicy": "Delete"}}}
 
@@ -38,13 +38,15 @@ def fields(found):
 @pytest.fixture
 def previous(tmp_path):
     """The previous chart, with definitions that lack a field each."""
-    with tarfile.open(PREVIOUS) as archive:
-        archive.extractall(tmp_path, filter="data")
-    for path in (tmp_path / "ottla" / "files" / "crds").glob("*.yaml"):
+    archive = subprocess.check_output(["git", "archive", PREVIOUS, "charts"], cwd=ROOT)
+    subprocess.run(["tar", "-x", "-C", tmp_path], input=archive, check=True)
+    chart = tmp_path / "charts" / "ottla"
+    for kind, field in NEW.items():
+        path = chart / "files" / "crds" / f"{kind}.yaml"
         older = yaml.safe_load(path.read_text())
-        del fields(older)[NEW[older["metadata"]["name"]]]
+        del fields(older)[field]
         path.write_text(yaml.safe_dump(older))
-    yield tmp_path / "ottla"
+    yield chart
     kubectl("apply", "--server-side", "--force-conflicts", "-f", str(ROOT / "crds"))
 
 
@@ -69,7 +71,6 @@ def test_an_upgrade_from_the_previous_chart_restarts_no_broker_and_uninstalling_
         before, operators = mine.uids(), {pod["metadata"]["uid"] for pod in release.operator_pods()}
         assert not any(field in fields(definition(kind)) for kind, field in NEW.items())
         release.chart = ROOT / "charts" / "ottla"
-        # The previous chart has no User, Group or Mirror, so those definitions belong to the shared release.
         release.upgrade("--wait", "--take-ownership", **VALUES)
         for path in (ROOT / "crds").glob("*.yaml"):
             wanted = yaml.safe_load(path.read_text())

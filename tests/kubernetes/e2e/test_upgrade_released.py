@@ -14,11 +14,6 @@ from harness.waiting import eventually
 # The first run builds each release.
 pytestmark = [pytest.mark.operator, pytest.mark.long, pytest.mark.nodes, pytest.mark.timeout(3600)]
 
-LISTENERS = [
-    {"name": "plaintext", "port": 9092, "tls": False},
-    {"name": "tls", "port": 9093, "authentication": {"type": "scram"}},
-]
-
 
 def values(partitions=3, **spec):
     return {"cluster": {"enabled": True, "spec": {**SPEC, **spec}}, "topics": {"orders": {"partitions": partitions}}}
@@ -28,7 +23,7 @@ def images(pods):
     return {pod["spec"]["containers"][0]["image"] for pod in pods}
 
 
-@pytest.fixture(params=["ed53f8b", "4633718", "b5b65aa7", "2ade09df"])
+@pytest.fixture(params=["2ade09df"])
 def released(request, name, tmp_path):
     """The namespace and the image of a release whose first revision is a released chart."""
     image, namespace = f"ottla-released:{request.param}", Namespace(name)
@@ -44,10 +39,8 @@ def released(request, name, tmp_path):
     namespace.wipe()
 
 
-def test_an_upgrade_can_be_rolled_back_until_that_is_refused(released, image, make_load):
+def test_an_upgrade_can_be_rolled_back(released, image, make_load):
     namespace, old_image = released
-    is_before_0_4 = old_image.endswith(("ed53f8b", "4633718"))
-    is_0_5 = old_image.endswith("2ade09df")
     release, cluster = Release(namespace, image, name="mine", chart=CHART), Cluster(namespace, "mine")
 
     def settle(operator, brokers):
@@ -77,30 +70,12 @@ def test_an_upgrade_can_be_rolled_back_until_that_is_refused(released, image, ma
         cluster.change(pools=[{**pool, "replicas": 1}], rollout={"clientRefreshSeconds": 0})
         cluster.wait_settled(4, 240)
         assert before.items() < cluster.uids().items() and claims < cluster.claims().keys()
-        if not is_0_5:
-            assert "spec.pools" in release.refused_rollback(1)
         cluster.change(pools=[{**pool, "replicas": 0}])
         cluster.wait_settled(3, 240)
         cluster.change(pools=None, rollout={"clientRefreshSeconds": None})
 
-        if is_before_0_4:
-            cluster.change(disruptionBudget={"maxUnavailable": 0})
-            assert "does not support spec.disruptionBudget" in release.refused_rollback(1)
-            cluster.change(disruptionBudget=None)
         release.rollback(1)
         settle(old_image, old_image)
 
         upgrade(image=image, features={"upgrade": "Automatic"})
         settle(image, image)
-        if is_0_5:
-            # That release supports every feature level, so nothing refuses its return.
-            return
-        eventually(lambda: cluster.condition("RollbackPossible")[0] == "False", what="the levels are raised")
-        for revision in (1, 4):
-            assert "but the cluster is at" in release.refused_rollback(revision)
-
-        upgrade(partitions=4, listeners=LISTENERS, paused=True)
-        refusal = release.refused_rollback(1)
-        assert ("spec.listeners" in refusal) == is_before_0_4, "later operators support listeners"
-        assert ("partitions can only grow" in refusal) == is_before_0_4, "later charts keep the partitions"
-        load.more()

@@ -1,7 +1,7 @@
 //! PeerConsole (key 10009): the calls with which a broker's console reaches the other brokers.
 //!
-//! The calls use connections of their own. An older broker closes the connection at this key, and on a shared link
-//! that would look like its failure.
+//! The calls use connections of their own. A refusal closes the connection, and on a shared link that would look
+//! like a failure of the broker.
 
 use super::Gateway;
 use super::sessions::{Digest, Session, Sessions};
@@ -60,7 +60,7 @@ pub fn serve(call: Call, sessions: Option<&Sessions>, connection: &ConnectionInf
 }
 
 impl Gateway {
-    /// Connects with this broker's own credentials, and makes one call. An older broker fails with `Unsupported`.
+    /// Connects with this broker's own credentials, and makes one call.
     pub(super) async fn call(
         &self,
         address: &str,
@@ -69,20 +69,12 @@ impl Gateway {
     ) -> Result<(Connection, Reply), ClientError> {
         let (key, options) = (ApiKey::PeerConsole, self.peers.data.connector.secure(options));
         let body = wire::to_json(&Request { cluster_id: self.cluster_id().to_owned(), call });
-        let mut connection = Connection::open_raw(address, &options).await?;
-        let mut reply = connection.exchange_raw(key, 0, &body, options.connect_timeout).await;
-        if let Err(ClientError::Closed { .. }) = reply {
-            // A broker that is stopping, or has too many connections, does not answer ApiVersions either.
-            connection = Connection::open(address, &options).await?;
-            reply = connection.exchange_raw(key, 0, &body, options.connect_timeout).await;
-        }
+        let connection = Connection::open_raw(address, &options).await?;
+        let reply = connection.exchange_raw(key, 0, &body, options.connect_timeout).await?;
         let address = address.to_owned();
-        if let Err(ClientError::Closed { .. }) = reply {
-            return Err(ClientError::Unsupported { address, key, offered: "none".to_owned() });
-        }
         let refused =
             |_| ClientError::Closed { address, reason: Some("it does not accept this broker".to_owned()) };
-        Ok((connection, wire::from_json(&reply?).map_err(refused)?))
+        Ok((connection, wire::from_json(&reply).map_err(refused)?))
     }
 
     /// Returns the replies of the other brokers that respond in time.

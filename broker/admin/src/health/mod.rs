@@ -135,11 +135,6 @@ pub async fn check(admin: Admin, max_lag_seconds: Option<u32>) -> Result<Finding
     for (id, result) in answers {
         match result {
             Ok(report) => drop(reports.insert(id, report)),
-            Err(ClientError::Unsupported { .. }) => unchecked.push(problem(
-                format!("broker {id} runs an older version"),
-                "its disks, followers and groups are not checked here",
-                "finish the upgrade; until then, `ottla cluster health` checks them",
-            )),
             Err(error) => {
                 ottla_types::fail_point!("take-silent-broker-for-healthy", continue);
                 problems.push(problem(
@@ -175,9 +170,6 @@ pub async fn check(admin: Admin, max_lag_seconds: Option<u32>) -> Result<Finding
                 unchecked.extend(all_about(mirrors::notices(mirror), subject));
             }
         }
-        // An older broker does not know the request.
-        Err(error)
-            if matches!(error.code(), Some(ErrorCode::InvalidRequest | ErrorCode::UnsupportedVersion)) => {}
         Err(error) => {
             unchecked.push(problem("the mirrors cannot be checked", error.to_string(), "`ottla mirror list`"))
         }

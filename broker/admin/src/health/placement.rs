@@ -13,13 +13,10 @@ const REBALANCE: &str = "`ottla cluster rebalance --execute`";
 
 impl Findings {
     /// Sorts the findings about the cluster's tolerance by their urgency.
-    pub(super) fn add_tolerance(&mut self, answer: Result<Option<Tolerance>, ClientError>) {
+    pub(super) fn add_tolerance(&mut self, answer: Result<Tolerance, ClientError>) {
         let unknown = "the effect of losing a zone, a broker or a disk is unknown";
         match answer {
-            Ok(Some(tolerance)) => self.tolerance = Some(tolerance),
-            Ok(None) => {
-                self.notices.push(problem(unknown, "a broker runs an older version", "finish the upgrade"))
-            }
+            Ok(tolerance) => self.tolerance = Some(tolerance),
             Err(error) => self.problems.push(problem(unknown, error.to_string(), "`ottla cluster quorum`")),
         }
         for found in tolerance::findings(self.tolerance.iter().flat_map(|tolerance| &tolerance.risks)) {
@@ -49,7 +46,7 @@ fn missing_racks(tolerance: &Tolerance) -> Option<Problem> {
 
 /// Notes the assignments that a rebalancing or more replicas would improve.
 pub(super) async fn assignments(admin: &Admin, status: &ClusterStatus) -> Result<Vec<Problem>, ClientError> {
-    let mut restricted = admin.topic_rules().await?.unwrap_or_default();
+    let mut restricted = admin.topic_rules().await?;
     let weak = super::durability::weak_topics(&restricted);
     restricted.retain(|_, rules| !rules.racks.is_empty());
     // The leaders may be uneven on purpose if topics must stay in some racks.

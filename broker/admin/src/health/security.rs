@@ -2,7 +2,6 @@
 
 use super::{Problem, problem};
 use ottla_client::{BrokerReport, ClusterStatus};
-use ottla_metadata::feature::{METADATA_VERSION, NETWORK_ACLS};
 use std::collections::BTreeMap;
 
 const CORRECT_STORE: &str =
@@ -32,13 +31,6 @@ pub(super) fn problems(status: &ClusterStatus, reports: &BTreeMap<i32, BrokerRep
 }
 
 pub(super) fn notices(reports: &BTreeMap<i32, BrokerReport>) -> impl Iterator<Item = Problem> {
-    let dormant = reports.values().find(|report| !report.dormant_acls.is_empty()).map(|report| {
-        problem(
-            format!("ACLs for networks have no effect until {METADATA_VERSION} is {NETWORK_ACLS}"),
-            &report.dormant_acls,
-            "check them before you raise the level; `ottla cluster features` lists them all",
-        )
-    });
     let ineffective = reports.values().find(|report| !report.ineffective_acls.is_empty()).map(|report| {
         problem(
             "the host of some ACLs matches no client",
@@ -51,5 +43,5 @@ pub(super) fn notices(reports: &BTreeMap<i32, BrokerReport>) -> impl Iterator<It
         let summary = format!("listener {listener} of broker {id} cannot fetch its signing keys");
         Some(problem(summary, "only tokens with a known key can log in", CHECK_PROVIDER))
     });
-    dormant.into_iter().chain(ineffective).chain(stale)
+    ineffective.into_iter().chain(stale)
 }

@@ -1,4 +1,4 @@
-//! Balancing by load and size, which requires `ottla.metadata.version` 6.
+//! Balancing by load and size.
 //!
 //! An inner `Err` is the reason why the controller cannot tell yet.
 
@@ -10,7 +10,6 @@ use ottla_types::balance::{Answer, Approval, Goal, Proposal, Purpose, Query, Sta
 use ottla_types::move_plan::{MovePlanStatus, PlannedMove};
 
 const WHAT: &str = "balancing";
-const UNSUPPORTED: &str = "balancing requires ottla.metadata.version 6";
 
 impl Admin {
     /// Returns the controller's suggestion, and the bytes that the move plans have left.
@@ -57,10 +56,9 @@ impl Admin {
     }
 
     async fn ask_balancer(&self, query: Query) -> Result<Answer, ClientError> {
-        match self.control_if_known(WHAT, &AdminRequest::Balance(query)).await? {
-            Some(AdminResponse::Balance(answer)) => Ok(*answer),
-            Some(other) => Err(unexpected(WHAT, &other)),
-            None => Ok(Answer::Unknown(UNSUPPORTED.to_owned())),
+        match self.control(WHAT, &AdminRequest::Balance(query)).await? {
+            AdminResponse::Balance(answer) => Ok(*answer),
+            other => Err(unexpected(WHAT, &other)),
         }
     }
 }

@@ -65,7 +65,7 @@ impl Admin {
         }
     }
 
-    /// The limits that one broker is near or has reached. A broker of 0.4.0 or earlier answers `INVALID_REQUEST`.
+    /// The limits that one broker is near or has reached.
     pub async fn near_limits(&self, broker: i32) -> Result<Vec<NearLimit>, ClientError> {
         let what = format!("the limits of broker {broker}");
         match self.ask_broker(broker, &what, AdminRequest::DescribeLimits {}).await? {
@@ -198,22 +198,6 @@ impl Admin {
             }
             attempt += 1;
             backoff.wait(self.client(), error).await;
-        }
-    }
-
-    /// Sends a request that older brokers or feature levels lack, and returns `None` for those.
-    pub(super) async fn control_if_known(
-        &self,
-        what: &str,
-        request: &AdminRequest,
-    ) -> Result<Option<AdminResponse>, ClientError> {
-        match self.control(what, request).await {
-            Ok(response) => Ok(Some(response)),
-            Err(error) => match error.code() {
-                // A broker that does not know the request reports it as invalid.
-                Some(ErrorCode::UnsupportedVersion | ErrorCode::InvalidRequest) => Ok(None),
-                _ => Err(error),
-            },
         }
     }
 

@@ -7,14 +7,12 @@ use ottla_protocol::cluster_admin::{AdminRequest, AdminResponse};
 use ottla_types::move_plan::{MovePlanAction, MovePlanStatus, NewMovePlan};
 
 impl Admin {
-    /// Lists the unfinished and the latest finished plans, oldest first. Returns `None` if the cluster runs
-    /// below `ottla.metadata.version` 4, where only [`reassign`](Self::reassign) moves replicas.
-    pub async fn move_plans(&self) -> Result<Option<Vec<MovePlanStatus>>, ClientError> {
+    /// Lists the unfinished and the latest finished plans, oldest first.
+    pub async fn move_plans(&self) -> Result<Vec<MovePlanStatus>, ClientError> {
         let what = "the move plans";
-        match self.control_if_known(what, &AdminRequest::DescribeMovePlans {}).await? {
-            Some(AdminResponse::MovePlans { plans }) => Ok(Some(plans)),
-            Some(other) => Err(unexpected(what, &other)),
-            None => Ok(None),
+        match self.control(what, &AdminRequest::DescribeMovePlans {}).await? {
+            AdminResponse::MovePlans { plans } => Ok(plans),
+            other => Err(unexpected(what, &other)),
         }
     }
 

@@ -1,14 +1,14 @@
-//! Tiered storage, which requires `ottla.metadata.version` 9.
+//! The requests about tiered storage.
 
 use super::Admin;
 use super::control::{exchange, unexpected};
 use crate::error::ClientError;
 use ottla_protocol::cluster_admin::{AdminRequest, AdminResponse};
+use ottla_types::TopicIdPartition;
 use ottla_types::tier::{
     LossReport, Restore, RestoreState, TakeOverPreview, TierRequest, TierResponse, TieredPartition,
     TieredReplica,
 };
-use ottla_types::{ErrorCode, TopicIdPartition};
 use std::time::Duration;
 
 /// The time in which the present owner of a bucket may show that it is running, on top of the request timeout.
@@ -23,11 +23,9 @@ impl Admin {
     ) -> Result<Vec<TieredPartition>, ClientError> {
         let what = format!("the tiered partitions of broker {broker}");
         let request = TierRequest::Describe { topic: topic.map(str::to_owned) };
-        match self.ask_broker(broker, &what, AdminRequest::Tier(request)).await {
-            Ok(AdminResponse::Tier(TierResponse::Partitions(partitions))) => Ok(partitions),
-            // A broker of 0.4.0 or earlier does not know the request, and has no tiered partitions.
-            Err(error) if error.code() == Some(ErrorCode::InvalidRequest) => Ok(Vec::new()),
-            other => Err(unexpected(&what, &other?)),
+        match self.ask_broker(broker, &what, AdminRequest::Tier(request)).await? {
+            AdminResponse::Tier(TierResponse::Partitions(partitions)) => Ok(partitions),
+            other => Err(unexpected(&what, &other)),
         }
     }
 

@@ -8,25 +8,21 @@ use ottla_types::tolerance::{Tolerance, TopicRules};
 use std::collections::BTreeMap;
 
 impl Admin {
-    /// Says what the loss of each zone, broker and disk would stop. Returns `None` if the broker that was asked
-    /// runs 0.4.0 or earlier, in which case the tolerance is unknown.
-    pub async fn tolerance(&self) -> Result<Option<Tolerance>, ClientError> {
+    /// Says what the loss of each zone, broker and disk would stop.
+    pub async fn tolerance(&self) -> Result<Tolerance, ClientError> {
         let what = "the cluster's tolerance";
-        match self.control_if_known(what, &AdminRequest::DescribeTolerance {}).await? {
-            Some(AdminResponse::Tolerance(tolerance)) => Ok(Some(tolerance)),
-            Some(other) => Err(unexpected(what, &other)),
-            None => Ok(None),
+        match self.control(what, &AdminRequest::DescribeTolerance {}).await? {
+            AdminResponse::Tolerance(tolerance) => Ok(tolerance),
+            other => Err(unexpected(what, &other)),
         }
     }
 
-    /// Returns the minimum ISR and the allowed racks of each topic that the client may describe. Returns `None`
-    /// if the broker that was asked runs 0.4.0 or earlier, in which case no topic has allowed racks.
-    pub async fn topic_rules(&self) -> Result<Option<BTreeMap<String, TopicRules>>, ClientError> {
+    /// Returns the minimum ISR and the allowed racks of each topic that the client may describe.
+    pub async fn topic_rules(&self) -> Result<BTreeMap<String, TopicRules>, ClientError> {
         let what = "the rules of the topics";
-        match self.control_if_known(what, &AdminRequest::DescribeTopicRules {}).await? {
-            Some(AdminResponse::TopicRules { topics }) => Ok(Some(topics)),
-            Some(other) => Err(unexpected(what, &other)),
-            None => Ok(None),
+        match self.control(what, &AdminRequest::DescribeTopicRules {}).await? {
+            AdminResponse::TopicRules { topics } => Ok(topics),
+            other => Err(unexpected(what, &other)),
         }
     }
 }

@@ -4,7 +4,6 @@ use super::size;
 use super::topics::settings;
 use super::{balance, tolerance};
 use crate::error::{Error, Result};
-use crate::gaps::Absence;
 use crate::view::format::{capitalized, count, number, or_dash};
 use crate::view::layout::Page;
 use crate::view::{
@@ -40,11 +39,8 @@ pub async fn list(visit: &Visit) -> Result<Page> {
         rows.push(html! { tr {
             td { a href={ "/brokers/" (broker.id) } { "Broker " (broker.id) } small { (broker.address) } }
             td {
-                @match visit.missing.get(broker.id).filter(|_| !broker.fenced) {
-                    Some(Absence::Silent) => (silent()),
-                    Some(Absence::Older) => { (state(broker, status.controller)) " " (older()) },
-                    None => (state(broker, status.controller)),
-                }
+                @if !broker.fenced && visit.missing.contains(broker.id) { (silent()) }
+                @else { (state(broker, status.controller)) }
             }
             td { (or_dash(broker.rack.as_ref())) }
             (number_cell(Some(broker.leaders)))
@@ -77,12 +73,11 @@ pub async fn list(visit: &Visit) -> Result<Page> {
 async fn without_controller(visit: &Visit, disks: &BTreeMap<i32, Disks>, error: &Error) -> Result<Page> {
     let rows = html! { @for broker in visit.admin().registered_brokers().await? { tr {
         td { "Broker " (broker.id) small { (broker.host) ":" (broker.port) } }
-        td { @match visit.missing.get(broker.id) {
-            Some(Absence::Silent) => (silent()),
-            Some(Absence::Older) => (older()),
-            None if disks.contains_key(&broker.id) => (badge(Tone::Neutral, "Running")),
-            None => (badge(Tone::Bad, "Down")),
-        } }
+        td {
+            @if visit.missing.contains(broker.id) { (silent()) }
+            @else if disks.contains_key(&broker.id) { (badge(Tone::Neutral, "Running")) }
+            @else { (badge(Tone::Bad, "Down")) }
+        }
         (disks_cell(disks.get(&broker.id)))
     } } };
     Ok(Page::new(
@@ -94,10 +89,6 @@ async fn without_controller(visit: &Visit, disks: &BTreeMap<i32, Disks>, error: 
 
 fn silent() -> Markup {
     badge(Tone::Bad, "Does not respond")
-}
-
-fn older() -> Markup {
-    badge(Tone::Neutral, "Older version")
 }
 
 fn disks_cell(disks: Option<&Disks>) -> Markup {
@@ -145,7 +136,7 @@ async fn restart(visit: &Visit, admin: &Admin, broker: &BrokerStatus) -> Markup 
             small { (name(&permit.reason)) ", for " (time::format_duration(permit.expires_in_ms)) }
         };
     }
-    let adds_no_outage = broker.fenced || visit.missing.ids(Absence::Silent) == [broker.id];
+    let adds_no_outage = broker.fenced || visit.missing.ids() == [broker.id];
     let question = PermitRequest {
         broker: broker.id,
         broker_epoch: None,
@@ -166,7 +157,7 @@ async fn restart(visit: &Visit, admin: &Admin, broker: &BrokerStatus) -> Markup 
             }
         },
         // The controller counts on a broker until it has missed its heartbeats.
-        Ok(_) => @match visit.missing.named(Absence::Silent).filter(|_| !adds_no_outage) {
+        Ok(_) => @match visit.missing.named().filter(|_| !adds_no_outage) {
             Some(brokers) => {
                 (badge(Tone::Warning, "Better wait")) small { (brokers) " did not respond" }
             },
@@ -177,8 +168,7 @@ async fn restart(visit: &Visit, admin: &Admin, broker: &BrokerStatus) -> Markup 
 }
 
 async fn moves(visit: &Visit, admin: &Admin, balancer: &Status) -> Result<Markup> {
-    let (mut plans, mut moving) =
-        (admin.move_plans().await?.unwrap_or_default(), admin.reassignments().await?);
+    let (mut plans, mut moving) = (admin.move_plans().await?, admin.reassignments().await?);
     plans.retain(|plan| !plan.state.is_finished());
     if !moving.is_empty() {
         size::require(visit, Listing::Topics)?;

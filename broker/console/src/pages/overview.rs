@@ -2,7 +2,6 @@
 
 use super::{groups, size, topics};
 use crate::error::Result;
-use crate::gaps::Absence;
 use crate::params::url;
 use crate::view::format::{capitalized, number};
 use crate::view::layout::Page;
@@ -46,7 +45,7 @@ pub async fn page(visit: &Visit) -> Result<Page> {
     let body = html! {
         (health)
         (figures(&[
-            ("Live brokers", number(history.len() + visit.missing.ids(Absence::Older).len())),
+            ("Live brokers", number(history.len())),
             ("Topics", number(topics.len())),
             ("Partitions", number(topics.iter().map(|row| row.topic.partitions.len()).sum::<usize>())),
             ("Groups", format::or_dash(visit.missing.is_empty().then(|| number(group_count)))),

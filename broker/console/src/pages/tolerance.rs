@@ -2,7 +2,7 @@
 
 use crate::error::Result;
 use crate::view::format::{capitalized, count};
-use crate::view::{Tone, name, notice, prose, table};
+use crate::view::{name, prose, table};
 use maud::{Markup, html};
 use ottla_admin::health::effects;
 use ottla_client::Admin;
@@ -11,9 +11,7 @@ use ottla_client::tolerance::Tolerance;
 const SHOWN_RISKS: usize = 30;
 
 pub async fn losses(admin: &Admin) -> Result<Markup> {
-    let Some(tolerance) = admin.tolerance().await? else {
-        return Ok(notice(Tone::Neutral, "This is unknown, because a broker runs an older version."));
-    };
+    let tolerance = admin.tolerance().await?;
     let rows = html! {
         @for risk in tolerance.risks.iter().take(SHOWN_RISKS) { tr {
             td { (name(&capitalized(&risk.domain.to_string()))) }

@@ -197,7 +197,6 @@ impl Reader {
         let mut by_cause = BTreeMap::<_, Vec<_>>::new();
         for (index, code) in &self.unreachable {
             let cause = match code {
-                ErrorCode::UnsupportedVersion => "runs an older version".to_owned(),
                 ErrorCode::KafkaStorageError => "cannot read its disk or the bucket".to_owned(),
                 code => format!("does not answer ({code})"),
             };

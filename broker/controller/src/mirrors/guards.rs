@@ -3,9 +3,8 @@
 use super::refuse;
 use crate::Controller;
 use ottla_metadata::record::MirrorTopic;
-use ottla_metadata::{ConfigResource, ConfigResourceKind, feature};
-use ottla_types::mirror::settings::READ_ONLY;
-use ottla_types::{ApiError, ErrorCode};
+use ottla_metadata::{ConfigResource, ConfigResourceKind};
+use ottla_types::ApiError;
 use std::collections::BTreeMap;
 
 impl Controller {
@@ -38,14 +37,5 @@ impl Controller {
         self.check_not_mirrored(&resource.name, |topic| {
             topic.settings.iter().find(is_changed).map(String::as_str)
         })
-    }
-
-    /// Older brokers would ignore these settings.
-    pub(in super::super) fn check_mirror_setting(&self, key: &str) -> Result<(), ApiError> {
-        if key != READ_ONLY && !key.starts_with("mirror.") {
-            return Ok(());
-        }
-        let checked = self.require_metadata_version(feature::MIRRORS, key);
-        checked.map_err(|error| ApiError { code: ErrorCode::InvalidConfig, ..error })
     }
 }

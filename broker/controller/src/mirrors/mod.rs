@@ -15,7 +15,6 @@ pub use topics::SyncedTopic;
 
 use super::draft::Draft;
 use super::{Controller, ControllerResult, Reply, is_valid_topic_name};
-use ottla_metadata::feature;
 use ottla_metadata::record::{Mirror, MirrorItem, ProducerIds, RemoveMirror};
 use ottla_mirror_core::{AclChanges, HandoverChange, Transition};
 use ottla_types::mirror::{MAX_MIRRORS, Properties};
@@ -91,7 +90,6 @@ impl Controller {
         at: TimestampMs,
         command: MirrorCommand,
     ) -> Result<Vec<String>, ApiError> {
-        self.require_metadata_version(feature::MIRRORS, "mirroring")?;
         let Some(mirror) = self.image.mirrors().get(name).cloned() else {
             let MirrorCommand::Store { config, source_cluster_id, is_update: false } = command else {
                 return Err(ottla_mirror_core::not_found());
@@ -124,7 +122,6 @@ impl Controller {
                 return transitions::apply(draft, name, &topics, &transition, self.random.next_u64(), at);
             }
             MirrorCommand::HandOver(change) => {
-                self.require_metadata_version(feature::HANDOVERS, "a stored handover")?;
                 return handovers::apply(draft, &mirror, *change, self.random.next_u64(), at);
             }
             MirrorCommand::EndDrain { promotion, version } => {

@@ -77,10 +77,7 @@ pub(super) fn apply(draft: &mut Draft, report: PartitionReport) {
             record.aborted =
                 aborted.iter().take(MAX_ABORTED).map(|it| (it.first_offset, it.producer_id)).collect();
             record.alignments.clear();
-            // The level only rises, so a leader that has omitted the reset marker always gets this epoch.
-            if !draft.image.needs_reset_markers() {
-                record.writable_epoch = Some(raise_leader_epoch(draft, record.id()));
-            }
+            record.writable_epoch = Some(raise_leader_epoch(draft, record.id()));
         }
         _ => {}
     });

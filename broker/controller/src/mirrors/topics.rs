@@ -4,7 +4,7 @@ use super::{handovers, refuse};
 use crate::draft::Draft;
 use crate::{Controller, CreateTopic, NewPartitions, share_configs};
 use ottla_metadata::record::{EpochOffset, Mirror, MirrorPartition, MirrorTopic};
-use ottla_metadata::{ConfigResource, Image, MirrorImage, feature};
+use ottla_metadata::{ConfigResource, Image, MirrorImage};
 use ottla_mirror_core::SharedHistory;
 use ottla_types::mirror::StopPoint;
 use ottla_types::mirror::settings::{READ_ONLY, is_copied};
@@ -35,10 +35,7 @@ pub struct SyncedTopic {
 impl SyncedTopic {
     /// Leaves out the source's tiering if this cluster cannot tier, and returns a warning about that.
     pub fn fit_tiering(&mut self, image: &Image) -> Option<String> {
-        let has_level = image.feature(feature::METADATA_VERSION) >= feature::TIERED_STORAGE;
-        if has_level && image.broker_without_bucket().is_none() {
-            return None;
-        }
+        image.broker_without_bucket()?;
         self.settings.remove(tier::ENABLE)?;
         Some(format!(
             "topic {}: this cluster has no tiered storage, so its disks must hold all records",
@@ -107,7 +104,7 @@ impl Controller {
                 Err(error) => warn(error),
             }
         }
-        if !demoted.is_empty() && draft.image.stores_handovers() {
+        if !demoted.is_empty() {
             handovers::begin_failback(draft, &mirror.record.name, self.random.next_u64() as u32, demoted, at);
         }
         warnings
@@ -203,7 +200,7 @@ fn demote(
     if count > topic.partitions {
         return refuse(format!("It has {count} partitions here; add the missing ones at the source first."));
     }
-    let needs_consent = !shared.consented_ends.is_empty() && draft.image.stores_handovers();
+    let needs_consent = !shared.consented_ends.is_empty();
     for partition in 0..count {
         let end = shared.ends.get(partition as usize).unwrap_or(&StopPoint { offset: 0, source_epoch: -1 });
         let before = draft.image.mirrored(TopicIdPartition { topic_id, partition });

@@ -5,7 +5,7 @@ use crate::capacity::ReplicaGrowth;
 use crate::topics::{self, Assignment, racks};
 use crate::{Controller, ControllerResult, Draft, Reply};
 use ottla_metadata::record::{MoveStage, RemoveMovePlan};
-use ottla_metadata::{Image, MoveImage, MovePlanImage, feature};
+use ottla_metadata::{Image, MoveImage, MovePlanImage};
 use ottla_types::move_plan::{
     MAX_PLAN_MOVES, MAX_PLAN_NAME_BYTES, MAX_PLAN_REASON_BYTES, MAX_PLANS, MoveLimits, MovePlanAction,
     MovePlanState, MovePlanStatus, NewMovePlan, REPAIR_PLAN,
@@ -18,7 +18,7 @@ pub(super) type Targets = BTreeMap<TopicIdPartition, Vec<BrokerId>>;
 impl Controller {
     pub(crate) fn describe_move_plans(&self) -> ControllerResult {
         let plans = self.image.move_plans().values().map(|plan| self.plan_status(&self.image, plan));
-        ControllerResult::reply(Reply::MovePlans(self.require_move_plans().map(|()| plans.collect())))
+        ControllerResult::reply(Reply::MovePlans(Ok(plans.collect())))
     }
 
     pub(crate) fn submit_move_plan(&mut self, new: NewMovePlan) -> ControllerResult {
@@ -188,12 +188,7 @@ impl Controller {
         }
     }
 
-    fn require_move_plans(&self) -> Result<(), ApiError> {
-        self.require_metadata_version(feature::MOVE_PLANS, "a move plan")
-    }
-
     fn check_plan(&self, new: &NewMovePlan) -> Result<(), ApiError> {
-        self.require_move_plans()?;
         check_name(&new.name)?;
         if new.name == REPAIR_PLAN {
             return Err(invalid(format!(
@@ -217,7 +212,6 @@ impl Controller {
     }
 
     fn check_action(&self, name: &str, action: MovePlanAction) -> Result<&MovePlanImage, ApiError> {
-        self.require_move_plans()?;
         check_name(name)?;
         if let MovePlanAction::SetLimits(limits) = action {
             check_limits(limits)?;

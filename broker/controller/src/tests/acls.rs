@@ -22,7 +22,7 @@ fn delete_acls(controller: &mut Controller, filters: &[AclFilter]) -> Vec<Result
 
 #[test]
 fn creation_is_idempotent_and_rejects_each_invalid_acl_by_itself() {
-    let mut controller = latest(1);
+    let mut controller = cluster(1);
     let acls = [
         read("a", "t"),
         read("a", "t"),
@@ -39,13 +39,8 @@ fn creation_is_idempotent_and_rejects_each_invalid_acl_by_itself() {
 }
 
 #[test]
-fn acls_need_the_metadata_version_that_every_broker_can_read() {
-    assert_eq!(create_acls(&mut cluster(1), &[read("a", "t")]), [Err(ErrorCode::UnsupportedVersion)]);
-}
-
-#[test]
 fn acls_are_bounded_by_their_memory_and_deleting_makes_room() {
-    let mut controller = latest(1);
+    let mut controller = cluster(1);
     // New ACLs can fill three quarters of their minimum, which is a 512th of the limit.
     let limit_bytes = 512 * 3 * Acls::memory_bytes_of(&read("a", "1"));
     controller.config.memory = ottla_metadata::memory::Ledger::new(limit_bytes, 0).into();
@@ -58,7 +53,7 @@ fn acls_are_bounded_by_their_memory_and_deleting_makes_room() {
 #[test]
 fn an_overfull_cluster_accepts_edits_and_denials_up_to_the_allowance() {
     const REFUSED: Result<bool, ErrorCode> = Err(ErrorCode::PolicyViolation);
-    let mut controller = latest(1);
+    let mut controller = cluster(1);
     let bulk: Vec<_> = (0..100).map(|topic| read("bulk", &topic.to_string())).collect();
     create_acls(&mut controller, &bulk);
     create_acls(&mut controller, &[read("shop", "old"), read("bank", "old")]);
@@ -81,7 +76,7 @@ fn an_overfull_cluster_accepts_edits_and_denials_up_to_the_allowance() {
 
 #[test]
 fn overlapping_filters_both_report_an_acl_and_a_snapshot_keeps_the_rest() {
-    let mut controller = latest(1);
+    let mut controller = cluster(1);
     create_acls(&mut controller, &[read("a", "t"), read("b", "t"), read("b", "u")]);
     let of_a = AclFilter { principal: Some("User:a".into()), ..AclFilter::default() };
     let of_t = AclFilter { resource_name: Some("t".into()), ..AclFilter::default() };
@@ -94,7 +89,7 @@ fn overlapping_filters_both_report_an_acl_and_a_snapshot_keeps_the_rest() {
 
 #[test]
 fn one_request_changes_a_bounded_number_of_acls() {
-    let mut controller = latest(1);
+    let mut controller = cluster(1);
     let acls: Vec<_> = (0..=ACLS_CHANGED_PER_REQUEST).map(|user| read(&user.to_string(), "t")).collect();
     assert_eq!(create_acls(&mut controller, &acls).pop(), Some(Err(ErrorCode::PolicyViolation)));
     assert_eq!(create_acls(&mut controller, &acls[ACLS_CHANGED_PER_REQUEST..]), [Ok(true)]);

@@ -32,7 +32,7 @@ struct World {
 
 impl World {
     fn new(mode: &str, seed: u64) -> Self {
-        let mut controller = latest(6);
+        let mut controller = cluster(6);
         for id in 1..=6 {
             controller.handle(0, Request::UnregisterBroker { broker: BrokerId(id), only_if_unused: false });
             let rack = Some(format!("r{}", id % 3));

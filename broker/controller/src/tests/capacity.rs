@@ -4,7 +4,7 @@ use ottla_types::TopicPartition;
 
 /// Broker 3 reports memory for a few dozen replicas, and the others have no limit.
 fn with_a_small_broker() -> Controller {
-    let mut controller = latest(3);
+    let mut controller = cluster(3);
     let memory = Some(Ledger::new(1 << 20, 600 << 10).report());
     controller.handle(0, Request::BrokerHeartbeat(BrokerHeartbeat { memory, ..heartbeat(&controller, 3) }));
     controller
@@ -72,7 +72,7 @@ fn the_state_of_a_coordinator_must_fit_where_its_partitions_move() {
 
 #[test]
 fn names_collide_in_any_of_their_separators() {
-    let mut controller = latest(1);
+    let mut controller = cluster(1);
     for name in ["a.b_c.d", "a_b_c.e", "a.b.c", "_a", "a.b_c.dd"] {
         assert_eq!(create_on(&mut controller, name, 1, 1), Ok(()), "{name}");
     }

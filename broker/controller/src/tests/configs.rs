@@ -167,8 +167,38 @@ fn a_feature_level_must_be_supported_by_every_broker() {
         result.map_err(|(_, error)| error.code)
     };
     let name = feature::METADATA_VERSION;
-    assert_eq!(update(name, 1, UpgradeType::Upgrade), Ok(()));
+    assert_eq!(update(name, feature::METADATA_VERSION_MAX, UpgradeType::Upgrade), Ok(()));
     assert_eq!(update(name, 99, UpgradeType::Upgrade), Err(ErrorCode::InvalidUpdateVersion));
     assert_eq!(update(name, 0, UpgradeType::Upgrade), Err(ErrorCode::InvalidUpdateVersion));
     assert_eq!(update("no.such", 1, UpgradeType::Upgrade), Err(ErrorCode::InvalidUpdateVersion));
+}
+
+#[test]
+fn a_level_rises_only_when_every_broker_knows_it_and_then_keeps_the_others_out() {
+    let mut controller = cluster(0);
+    let register = |controller: &mut Controller, mut request: RegisterBroker, max| {
+        request.features.retain(|range| range.name != feature::TRANSACTION_VERSION);
+        request.features.push(record::FeatureRange {
+            name: feature::TRANSACTION_VERSION.into(),
+            min: 0,
+            max,
+        });
+        let Reply::RegisterBroker(result) = controller.handle(0, Request::RegisterBroker(request)).reply
+        else {
+            panic!()
+        };
+        result.map(drop).map_err(|error| error.code)
+    };
+    let raise = |controller: &mut Controller| {
+        let name = feature::TRANSACTION_VERSION.into();
+        let updates = vec![FeatureUpdate { name, level: 2, upgrade_type: UpgradeType::Upgrade }];
+        let outcome = controller.handle(0, Request::UpdateFeatures { updates, validate_only: false });
+        outcome.reply == Reply::UpdateFeatures(Ok(()))
+    };
+    assert_eq!(register(&mut controller, registration(1), 1), Ok(()));
+    assert!(!raise(&mut controller));
+    let upgraded = restart(&controller, 1);
+    assert_eq!(register(&mut controller, upgraded, 2), Ok(()));
+    assert!(raise(&mut controller));
+    assert_eq!(register(&mut controller, registration(2), 1), Err(ErrorCode::UnsupportedVersion));
 }

@@ -49,7 +49,7 @@ fn sync(controller: &mut Controller, topic: SyncedTopic) -> Vec<String> {
 }
 
 fn mirroring(topics: &[&str]) -> Controller {
-    let mut controller = latest(1);
+    let mut controller = cluster(1);
     command(&mut controller, store("source")).unwrap();
     topics.iter().for_each(|name| assert!(sync(&mut controller, synced(name)).is_empty()));
     controller
@@ -86,9 +86,8 @@ fn diverged() -> PartitionEvent {
 const PROMOTE: Transition = Transition::Promote { quiet_period_ms: 1 };
 
 #[test]
-fn a_mirror_needs_its_level_and_another_cluster_and_moves_the_producer_ids() {
-    assert_eq!(command(&mut cluster(1), store("source")), Err(ErrorCode::UnsupportedVersion));
-    assert_eq!(command(&mut latest(1), store(CLUSTER)), Err(ErrorCode::PolicyViolation));
+fn a_mirror_needs_another_cluster_and_moves_the_producer_ids() {
+    assert_eq!(command(&mut cluster(1), store(CLUSTER)), Err(ErrorCode::PolicyViolation));
     let mut controller = mirroring(&[]);
     assert_eq!(command(&mut controller, store("third")), Err(ErrorCode::InconsistentClusterId));
     assert!(controller.image().next_producer_id().0 >= 1 << 40);
@@ -192,22 +191,15 @@ fn a_stopped_topic_stays_deleted_and_its_origin_outlives_the_mirror() {
 }
 
 #[test]
-fn a_stop_ends_in_a_new_leader_epoch_unless_brokers_need_the_reset_marker() {
-    for (level, writable_epoch) in [(feature::MIRRORS, None), (feature::UNMARKED_PROMOTION, Some(2))] {
-        let mut controller = cluster(1);
-        let name = feature::METADATA_VERSION.into();
-        let updates = vec![FeatureUpdate { name, level, upgrade_type: UpgradeType::Upgrade }];
-        controller.handle(0, Request::UpdateFeatures { updates, validate_only: false });
-        command(&mut controller, store("source")).unwrap();
-        sync(&mut controller, synced("a"));
-        change(&mut controller, &["a"], Transition::Stop).unwrap();
-        for _ in 0..2 {
-            report(&mut controller, "a", PartitionEvent::Stopped { offset: 4, aborted: Vec::new() });
-        }
-        let record = first(&controller, "a").partition;
-        assert_eq!((record.stop_epoch, record.writable_epoch), (1, writable_epoch));
-        assert_eq!(partition(&controller, record.id()).leader_epoch.0, writable_epoch.unwrap_or(1));
+fn a_stop_ends_in_a_new_leader_epoch() {
+    let mut controller = mirroring(&["a"]);
+    change(&mut controller, &["a"], Transition::Stop).unwrap();
+    for _ in 0..2 {
+        report(&mut controller, "a", PartitionEvent::Stopped { offset: 4, aborted: Vec::new() });
     }
+    let record = first(&controller, "a").partition;
+    assert_eq!((record.stop_epoch, record.writable_epoch), (1, Some(2)));
+    assert_eq!(partition(&controller, record.id()).leader_epoch.0, 2);
 }
 
 #[test]

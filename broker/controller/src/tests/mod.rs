@@ -19,6 +19,7 @@ mod internal_topics;
 mod isr;
 mod large;
 mod liveness;
+mod migration;
 mod mirrors;
 mod move_plans;
 mod permits;
@@ -43,32 +44,23 @@ fn config(seed: u64) -> ControllerConfig {
 
 /// A controller with brokers 1 to `brokers`, all of them active.
 fn cluster(brokers: i32) -> Controller {
-    let mut image = Image::default();
-    image.replay(&record::Cluster { cluster_id: CLUSTER.into() }.into()).unwrap();
-    let level = record::FeatureLevel { name: feature::METADATA_VERSION.into(), level: 1 };
-    image.replay(&level.into()).unwrap();
-    image.set_offset(2);
-    let mut controller = Controller::new(image, 0, config(7));
+    let mut controller =
+        Controller::new(at_levels(feature::METADATA_VERSION_MAX, feature::SHARE_VERSION_MAX), 0, config(7));
     for id in 1..=brokers {
         start(&mut controller, 0, id);
     }
     controller
 }
 
-/// A cluster that runs at the latest level.
-fn latest(brokers: i32) -> Controller {
-    upgraded(cluster(brokers))
-}
-
-fn upgraded(mut controller: Controller) -> Controller {
-    let level = FeatureUpdate {
-        name: feature::METADATA_VERSION.into(),
-        level: feature::METADATA_VERSION_MAX,
-        upgrade_type: UpgradeType::Upgrade,
-    };
-    let updates = Request::UpdateFeatures { updates: vec![level], validate_only: false };
-    assert_eq!(controller.handle(0, updates).reply, Reply::UpdateFeatures(Ok(())));
-    controller
+/// The metadata of a new cluster.
+fn at_levels(metadata: i32, share: i32) -> Image {
+    let mut image = Image::default();
+    image.replay(&record::Cluster { cluster_id: CLUSTER.into() }.into()).unwrap();
+    for (name, level) in [(feature::METADATA_VERSION, metadata), (feature::SHARE_VERSION, share)] {
+        image.replay(&record::FeatureLevel { name: name.into(), level }.into()).unwrap();
+    }
+    image.set_offset(2);
+    image
 }
 
 fn directory(id: i32) -> DirectoryId {

@@ -27,7 +27,7 @@ fn plan(name: &str, max_moves: u32, first: i32, targets: &[&[i32]]) -> NewMovePl
 
 impl Fixture {
     fn new(partitions: usize, replicas: &[i32]) -> Self {
-        let mut controller = latest(5);
+        let mut controller = cluster(5);
         let keys = create(&mut controller, "t", &vec![replicas; partitions], &[("min.insync.replicas", "2")]);
         Self { controller, keys, now_ms: 0 }
     }
@@ -289,8 +289,6 @@ fn invalid_requests_change_nothing() {
     }
     let pause = Request::AlterMovePlan { name: "p".into(), action: MovePlanAction::Pause };
     assert_eq!(it.refusal(pause), ErrorCode::ResourceNotFound);
-    it.controller = cluster(4);
-    assert_eq!(it.refusal(Request::SubmitMovePlan(valid)), ErrorCode::UnsupportedVersion);
 }
 
 #[test]

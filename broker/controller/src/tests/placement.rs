@@ -19,13 +19,13 @@ struct Zoned {
 impl Zoned {
     /// Starts a broker in the rack that each letter names.
     fn new(racks: &str) -> Self {
-        let mut zoned = Self::at_level(latest(1), "");
+        let mut zoned = Self::with_racks(cluster(1), "");
         zoned.controller.config.session_timeout_ms = u64::MAX / 2;
         zoned.send(Request::UnregisterBroker { broker: BrokerId(1), only_if_unused: false });
-        Self::at_level(zoned.controller, racks)
+        Self::with_racks(zoned.controller, racks)
     }
 
-    fn at_level(controller: Controller, racks: &str) -> Self {
+    fn with_racks(controller: Controller, racks: &str) -> Self {
         let mut zoned = Self { controller, now_ms: 0 };
         for (id, rack) in (1..).zip(racks.chars()) {
             zoned.add(id, rack);
@@ -315,20 +315,6 @@ fn a_broker_that_never_returns_ends_the_intentions_that_name_it() {
     zoned.send(Request::UnregisterBroker { broker: BrokerId(6), only_if_unused: true });
     zoned.repair();
     assert_eq!(zoned.sets(), before);
-}
-
-#[test]
-fn below_level_6_no_intention_is_stored_and_the_running_brokers_share_the_leaders() {
-    let mut zoned = Zoned::at_level(cluster(0), "abcabc");
-    zoned.stop(&[6]);
-    (0..90).for_each(|round| zoned.create(&format!("t{round}"), 1, 3, &[]).unwrap());
-    assert!(zoned.image().displaced().is_empty());
-    assert!(
-        (1..6).all(|id| (12..=24).contains(&zoned.image().settled_leader_count(BrokerId(id)))),
-        "{:?}",
-        zoned.sets()
-    );
-    assert_eq!(zoned.create("pinned", 1, 1, &[(PLACEMENT_RACKS, "a")]), Err(ErrorCode::InvalidConfig));
 }
 
 #[test]

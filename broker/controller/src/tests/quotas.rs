@@ -1,14 +1,6 @@
 use super::*;
 use ottla_metadata::quota::QuotaAlteration;
 
-fn cluster_with_quotas() -> Controller {
-    let mut controller = cluster(1);
-    let level =
-        record::FeatureLevel { name: feature::METADATA_VERSION.into(), level: feature::SECURITY_RECORDS };
-    controller.image.replay(&level.into()).unwrap();
-    controller
-}
-
 fn mutation_rate(user: &str, value: Option<f64>) -> QuotaAlteration {
     QuotaAlteration::parse([("user", Some(user))], [("controller_mutation_rate", value)]).unwrap()
 }
@@ -37,14 +29,8 @@ fn create_as_alice(
 }
 
 #[test]
-fn quotas_require_the_feature_level() {
-    let refused = alter(&mut cluster(1), vec![mutation_rate("alice", Some(1.0))]);
-    assert_eq!(refused, (0, vec![Some(ErrorCode::UnsupportedVersion)]));
-}
-
-#[test]
 fn only_a_change_is_written_and_it_survives_a_snapshot() {
-    let mut controller = cluster_with_quotas();
+    let mut controller = cluster(1);
     assert_eq!(alter(&mut controller, vec![mutation_rate("alice", Some(0.1))]), (1, vec![None]));
     let unchanged = vec![mutation_rate("alice", Some(0.1)), mutation_rate("bob", None)];
     assert_eq!(alter(&mut controller, unchanged), (0, vec![None, None]));
@@ -56,12 +42,12 @@ fn only_a_change_is_written_and_it_survives_a_snapshot() {
 #[test]
 fn an_entity_that_occurs_twice_is_left_unchanged() {
     let twice = vec![mutation_rate("alice", Some(1.0)), mutation_rate("alice", Some(2.0))];
-    assert_eq!(alter(&mut cluster_with_quotas(), twice), (0, vec![Some(ErrorCode::InvalidRequest); 2]));
+    assert_eq!(alter(&mut cluster(1), twice), (0, vec![Some(ErrorCode::InvalidRequest); 2]));
 }
 
 #[test]
 fn a_strict_client_is_refused_until_its_bucket_has_refilled() {
-    let mut controller = cluster_with_quotas();
+    let mut controller = cluster(1);
     alter(&mut controller, vec![mutation_rate("alice", Some(1.0))]);
     let exceeded = Some(ErrorCode::ThrottlingQuotaExceeded);
     assert_eq!(create_as_alice(&mut controller, 0, &["a", "b"], true), (vec![None, exceeded], 9_000));
@@ -72,7 +58,7 @@ fn a_strict_client_is_refused_until_its_bucket_has_refilled() {
 
 #[test]
 fn an_older_client_is_only_delayed() {
-    let mut controller = cluster_with_quotas();
+    let mut controller = cluster(1);
     alter(&mut controller, vec![mutation_rate("alice", Some(1.0))]);
     assert_eq!(create_as_alice(&mut controller, 0, &["a", "b"], false), (vec![None, None], 29_000));
 }

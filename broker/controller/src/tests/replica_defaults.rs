@@ -22,7 +22,7 @@ fn beat(controller: &mut Controller, now_ms: u64, id: i32) {
 fn of_size(brokers: i32) -> Controller {
     let mut controller = cluster(0);
     (1..=brokers).for_each(|id| join(&mut controller, id, None));
-    upgraded(controller)
+    controller
 }
 
 /// Creates the topic `t`, and returns its first partition.
@@ -86,7 +86,6 @@ fn a_restriction_to_racks_limits_even_an_explicit_default() {
     for (id, rack) in [(1, "a"), (2, "a"), (3, "b")] {
         join(&mut controller, id, Some(rack));
     }
-    let mut controller = upgraded(controller);
     let key = create_with(&mut controller, -1, &[("ottla.placement.racks", "a")]);
     assert_eq!(layout(&controller), (2, 1));
     join(&mut controller, 4, Some("b"));

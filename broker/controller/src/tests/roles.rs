@@ -9,7 +9,7 @@ fn register_as(controller: &mut Controller, request: RegisterBroker, role: &str)
 
 #[test]
 fn a_node_with_replicas_cannot_become_a_dedicated_controller() {
-    let mut controller = latest(2);
+    let mut controller = cluster(2);
     create(&mut controller, "t", &[&[1]], &[]);
     let accepted = [1, 2].map(|id| {
         let request = restart(&controller, id);

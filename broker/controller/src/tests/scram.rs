@@ -27,7 +27,7 @@ fn alter(controller: &mut Controller, alterations: Vec<ScramAlteration>) -> Vec<
 
 #[test]
 fn credentials_are_kept_per_mechanism_and_survive_a_snapshot() {
-    let mut controller = latest(1);
+    let mut controller = cluster(1);
     for alteration in
         [set("a", 1, 4096), set("a", 2, 4096), set("a", 2, 16384), set("b", 1, 4096), delete("b", 1)]
     {
@@ -57,10 +57,5 @@ fn each_user_gets_one_result() {
     let unacceptable = [ErrorCode::UnacceptableCredential; 4];
     let others = [ErrorCode::UnsupportedSaslMechanism, ErrorCode::ResourceNotFound, ErrorCode::None];
     let expected = [&[ErrorCode::DuplicateResource][..], &unacceptable, &others].concat();
-    assert_eq!(alter(&mut latest(1), alterations), expected);
-}
-
-#[test]
-fn credentials_need_the_metadata_version_that_defines_them() {
-    assert_eq!(alter(&mut cluster(1), vec![set("a", 1, 4096)]), [ErrorCode::UnsupportedVersion]);
+    assert_eq!(alter(&mut cluster(1), alterations), expected);
 }

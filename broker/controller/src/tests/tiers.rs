@@ -18,17 +18,16 @@ fn set(controller: &mut Controller, key: &str, value: &str) -> ErrorCode {
 }
 
 #[test]
-fn tiering_needs_both_the_level_and_a_bucket() {
-    for mut controller in [with_bucket(cluster(0)), latest(1)] {
-        let topic_id = create(&mut controller, "t", &[&[1]], &[])[0].topic_id;
-        assert_ne!(set(&mut controller, ENABLE, "true"), ErrorCode::None);
-        assert_eq!(controller.image().tier_id(topic_id), None);
-    }
+fn tiering_needs_a_bucket() {
+    let mut controller = cluster(1);
+    let topic_id = create(&mut controller, "t", &[&[1]], &[])[0].topic_id;
+    assert_ne!(set(&mut controller, ENABLE, "true"), ErrorCode::None);
+    assert_eq!(controller.image().tier_id(topic_id), None);
 }
 
 #[test]
 fn a_setting_that_an_earlier_build_stored_without_effect_blocks_no_change() {
-    let mut controller = latest(1);
+    let mut controller = cluster(1);
     let topic_id = create(&mut controller, "t", &[&[1]], &[])[0].topic_id;
     let stored = record::Config {
         resource_type: ConfigResource::topic("t").kind.id(),
@@ -46,7 +45,7 @@ fn a_setting_that_an_earlier_build_stored_without_effect_blocks_no_change() {
 
 #[test]
 fn the_purge_of_a_retired_folder_leaves_its_successor() {
-    let mut controller = upgraded(with_bucket(cluster(0)));
+    let mut controller = with_bucket(cluster(0));
     let topic_id = create(&mut controller, "t", &[&[1]], &[(ENABLE, "true")])[0].topic_id;
     let first = controller.image().tier_id(topic_id).unwrap();
     assert_eq!(set(&mut controller, ENABLE, "false"), ErrorCode::InvalidConfig);
@@ -65,7 +64,7 @@ fn the_purge_of_a_retired_folder_leaves_its_successor() {
 
 #[test]
 fn tiering_ends_only_with_a_comparison_of_the_present_replicas() {
-    let mut controller = upgraded(with_bucket(cluster(0)));
+    let mut controller = with_bucket(cluster(0));
     create(&mut controller, "t", &[&[1]], &[(ENABLE, "true"), ("remote.log.delete.on.disable", "true")]);
     let present = ComparedTopic::of(controller.image(), "t").unwrap();
     let mut turn_off = |compared: Vec<ComparedTopic>| {

@@ -1,6 +1,6 @@
 use super::*;
 use ottla_metadata::NodeId;
-use ottla_metadata::record::{Preference, VotePreference};
+use ottla_metadata::record::Preference;
 use std::collections::BTreeSet;
 
 fn prefer(controller: &mut Controller, id: i32, preference: Preference) -> Result<usize, ErrorCode> {
@@ -117,7 +117,7 @@ fn no_other_voter_may_stop_until_the_new_disk_votes() {
 
 #[test]
 fn vote_preferences_are_validated_and_recorded_once() {
-    let mut controller = latest(3);
+    let mut controller = cluster(3);
     quorum_of(&mut controller, &[1, 2]);
     assert_eq!(prefer(&mut controller, 1, Preference::Wanted), Err(ErrorCode::DuplicateVoter));
     assert_eq!(prefer(&mut controller, 3, Preference::Barred), Err(ErrorCode::VoterNotFound));
@@ -127,47 +127,4 @@ fn vote_preferences_are_validated_and_recorded_once() {
     assert_eq!(prefer(&mut controller, 2, Preference::Barred), Ok(1));
     quorum_of(&mut controller, &[1]);
     assert_eq!(prefer(&mut controller, 1, Preference::Barred), Err(ErrorCode::InvalidRequest));
-}
-
-#[test]
-fn a_record_that_an_older_broker_does_not_know_is_not_written_before_its_level() {
-    let mut controller = cluster(2);
-    assert_eq!(controller.image().feature(feature::METADATA_VERSION), 1);
-    assert_eq!(prefer(&mut controller, 2, Preference::Wanted), Err(ErrorCode::UnsupportedVersion));
-}
-
-#[test]
-fn the_level_rises_only_when_every_broker_knows_it_and_then_keeps_the_older_out() {
-    let older =
-        || ottla_metadata::record::FeatureRange { name: feature::METADATA_VERSION.into(), min: 1, max: 1 };
-    let mut controller = cluster(1);
-    let request = RegisterBroker { features: vec![older()], ..registration(2) };
-    assert!(matches!(
-        controller.handle(0, Request::RegisterBroker(request)).reply,
-        Reply::RegisterBroker(Ok(_))
-    ));
-    let raise = || Request::UpdateFeatures {
-        updates: vec![FeatureUpdate {
-            name: feature::METADATA_VERSION.into(),
-            level: 2,
-            upgrade_type: UpgradeType::Upgrade,
-        }],
-        validate_only: false,
-    };
-    let Reply::UpdateFeatures(Err((_, error))) = controller.handle(0, raise()).reply else { panic!() };
-    assert_eq!(error.code, ErrorCode::InvalidUpdateVersion);
-    // Broker 2 restarts with the next version on the same disk.
-    let next = restart(&controller, 2);
-    controller.handle(0, Request::RegisterBroker(next));
-    assert_eq!(controller.handle(0, raise()).reply, Reply::UpdateFeatures(Ok(())));
-    let late = RegisterBroker { features: vec![older()], ..registration(3) };
-    let Reply::RegisterBroker(Err(error)) = controller.handle(0, Request::RegisterBroker(late)).reply else {
-        panic!()
-    };
-    assert_eq!(error.code, ErrorCode::UnsupportedVersion);
-    let record = VotePreference { broker_id: 1, preference: Preference::Wanted as i32 };
-    assert_eq!(controller.image().feature(feature::METADATA_VERSION), 2);
-    assert_eq!(prefer(&mut controller, 1, Preference::Wanted), Ok(1));
-    let mut image = controller.image().clone();
-    image.replay(&record.into()).unwrap();
 }

@@ -61,8 +61,7 @@ pub enum TierCommand {
 impl Controller {
     pub(super) fn alter_tier(&mut self, command: TierCommand) -> ControllerResult {
         let mut draft = self.draft();
-        let checked = self.require_metadata_version(feature::TIERED_STORAGE, "tiered storage");
-        match checked.and_then(|()| self.apply_tier_command(&mut draft, command)) {
+        match self.apply_tier_command(&mut draft, command) {
             Ok(()) => self.finish(draft, Reply::Tier(Ok(()))),
             Err(error) => ControllerResult::reply(Reply::Tier(Err(error))),
         }
@@ -166,6 +165,6 @@ impl Controller {
             let message = format!("Tiered storage needs a bucket, and broker {id} has no ottla.tier.url.");
             return Err(ApiError::new(ErrorCode::InvalidConfig, message));
         }
-        self.require_metadata_version(feature::TIERED_STORAGE, "tiered storage")
+        Ok(())
     }
 }

@@ -59,7 +59,6 @@ impl Controller {
             let value = value.as_ref().ok_or_else(|| null_value(key))?;
             validate_configs::check(ConfigResourceKind::Topic, &topic.name, key, value)?;
             crate::share_configs::check(&self.image, &self.config.file, key, value)?;
-            self.check_mirror_setting(key)?;
             self.check_placement_setting(&topic.name, key, value)?;
         }
         let sets = self.replica_sets(&draft.image, topic, *remaining)?;

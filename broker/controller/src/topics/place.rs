@@ -8,7 +8,7 @@ use ottla_metadata::placement::{self, Availability, Demand, Placed, PlacementErr
 use ottla_metadata::record::{
     IntendedReplicas, Partition, Partitions, broker_list, directory_bytes, topic_id_bytes,
 };
-use ottla_metadata::{Image, TopicImage, feature};
+use ottla_metadata::{Image, TopicImage};
 use ottla_types::{BrokerId, DirectoryId, ErrorCode, TopicId, TopicIdPartition};
 use std::collections::BTreeMap;
 
@@ -93,12 +93,11 @@ impl Controller {
         candidates.retain(|broker| placement::is_allowed(allowed, broker.rack.as_deref()));
         let placed = placement::place_with_intentions(&candidates, demand, self.random.next_u64())
             .map_err(|error| refusal(image, allowed, demand.replication_factor, &error))?;
-        let can_store_intentions = image.feature(feature::METADATA_VERSION) >= feature::PLACEMENT;
         let awaits_brokers = self.awaits_brokers(image);
         let sets = placed.into_iter().map(|Placed { replicas, intended }| {
             // A rack whose brokers have yet to register for the first time is in an outage too.
             let may_lack_rack = awaits_brokers && racks::shares_a_rack(image, &replicas);
-            let is_displaced = can_store_intentions && (replicas != intended || may_lack_rack);
+            let is_displaced = replicas != intended || may_lack_rack;
             NewSet { replicas, intended: is_displaced.then_some(intended) }
         });
         Ok(sets.collect())

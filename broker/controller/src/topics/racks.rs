@@ -4,7 +4,7 @@
 
 use crate::Controller;
 use crate::validate_configs::invalid;
-use ottla_metadata::{Image, feature, placement};
+use ottla_metadata::{Image, placement};
 use ottla_types::settings::{PLACEMENT_RACKS, TopicKey};
 use ottla_types::{ApiError, BrokerId, ErrorCode, topic_key};
 
@@ -15,7 +15,7 @@ pub fn parse(value: Option<&str>) -> Vec<String> {
 }
 
 impl Controller {
-    /// Refuses a restriction that older brokers would ignore, or whose racks cannot hold the replicas of `topic`.
+    /// Refuses a restriction whose racks cannot hold the replicas of `topic`.
     pub(crate) fn check_placement_setting(
         &self,
         topic: &str,
@@ -25,8 +25,6 @@ impl Controller {
         if key != PLACEMENT_RACKS {
             return Ok(());
         }
-        self.require_metadata_version(feature::PLACEMENT, key)
-            .map_err(|error| ApiError { code: ErrorCode::InvalidConfig, ..error })?;
         let allowed = parse(Some(value));
         let brokers = self
             .image

@@ -13,7 +13,7 @@ use crate::capacity::ReplicaGrowth;
 use crate::{Controller, Draft};
 use ottla_metadata::placement::{self, Move};
 use ottla_metadata::record::{Config, IntendedReplicas};
-use ottla_metadata::{ConfigResource, DEFAULT_MIN_ISR, Image, LIMITED_FACTOR, TopicImage, feature};
+use ottla_metadata::{ConfigResource, DEFAULT_MIN_ISR, Image, LIMITED_FACTOR, TopicImage};
 use ottla_types::move_plan::MAX_PLAN_MOVES;
 use ottla_types::{BrokerId, TopicIdPartition};
 
@@ -54,9 +54,7 @@ impl Controller {
     fn grow_limited_topics(&self, draft: &mut Draft) {
         let image = draft.image.clone();
         // A planned move would replace the intentions with its own target.
-        if image.feature(feature::METADATA_VERSION) < feature::PLACEMENT
-            || image.unfinished_plans().next().is_some()
-        {
+        if image.unfinished_plans().next().is_some() {
             return;
         }
         let mut growth = ReplicaGrowth::default();

@@ -1,12 +1,11 @@
 //! The stored handovers of a mirror. Each has a topic, and no topic is in two, which bounds their number.
 
-use super::record::FeatureRange;
-use super::{Image, MirrorImage, feature};
+use super::{Image, MirrorImage};
 use ottla_types::mirror::{Handover, Intent, Step};
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
-/// Stores a [`Handover`], and takes its topics from all others. It requires metadata version 8.
+/// Stores a [`Handover`], and takes its topics from all others.
 #[derive(Clone, PartialEq, Eq, prost::Message)]
 pub struct MirrorHandover {
     #[prost(string, tag = "1")]
@@ -96,19 +95,6 @@ impl MirrorImage {
 }
 
 impl Image {
-    #[must_use]
-    pub fn stores_handovers(&self) -> bool {
-        self.feature(feature::METADATA_VERSION) >= feature::HANDOVERS
-    }
-
-    /// Such a broker copies no positions of queues, and no handover waits for those of its groups.
-    #[must_use]
-    pub fn has_broker_without_handovers(&self) -> bool {
-        let knows_handovers =
-            |range: &FeatureRange| range.name == feature::METADATA_VERSION && range.max >= feature::HANDOVERS;
-        self.data_brokers().any(|broker| !broker.features.iter().any(knows_handovers))
-    }
-
     pub(super) fn set_handover(&mut self, record: &MirrorHandover) {
         let Some(mirror) = self.mirrors.get_mut(&record.mirror) else { return };
         let handover = record.to_handover();

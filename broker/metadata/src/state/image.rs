@@ -235,6 +235,12 @@ pub struct Permit {
 }
 
 impl Image {
+    /// True while the metadata is at the levels of an earlier release, at which no node of this build may serve.
+    #[must_use]
+    pub fn is_outdated(&self) -> bool {
+        !super::feature::outdated(|name| self.feature(name)).is_empty()
+    }
+
     /// The offset (Raft index) of the last applied entry; 0 for an empty image.
     #[must_use]
     pub const fn offset(&self) -> u64 {

@@ -1,7 +1,7 @@
 //! The mirrors of an image, and the topics that they copy or once copied.
 
 use super::record::{Mirror, MirrorHandover, MirrorItem, MirrorPartition, MirrorPhase, MirrorTopic};
-use super::{ConfigResource, Image, MetadataRecord, ReplayError, TopicImage, feature};
+use super::{ConfigResource, Image, MetadataRecord, ReplayError, TopicImage};
 use imbl::{OrdMap, OrdSet};
 use ottla_types::acl::Acl;
 use ottla_types::mirror::settings::READ_ONLY;
@@ -189,12 +189,6 @@ impl Image {
     #[must_use]
     pub const fn mirrors(&self) -> &OrdMap<String, MirrorImage> {
         &self.mirrors
-    }
-
-    /// True while a broker may be one that forgets a source's producers only at a reset marker in the log.
-    #[must_use]
-    pub fn needs_reset_markers(&self) -> bool {
-        self.feature(feature::METADATA_VERSION) < feature::UNMARKED_PROMOTION
     }
 
     #[must_use]

@@ -20,16 +20,9 @@ const MAX_OFFSET: Offset = 1 << 62;
 #[derive(Debug, Clone, Copy)]
 pub struct GapFiller {
     pub now: TimestampMs,
-    /// The value of [`ottla_metadata::Image::needs_reset_markers`].
-    pub needs_reset_marker: bool,
 }
 
 impl GapFiller {
-    /// The batch before `offset`, below which the source has deleted its records.
-    fn after_deletion(self, offset: Offset) -> Result<RecordBatch, Objection> {
-        if self.needs_reset_marker { self.marker_before(offset) } else { self.placeholder_before(offset) }
-    }
-
     /// A batch without records, such as compaction leaves.
     fn placeholder_before(self, offset: Offset) -> Result<RecordBatch, Objection> {
         let mut placeholder = Vec::new();
@@ -93,7 +86,7 @@ impl Append {
         if let Some(first) =
             first.or((source_end <= position).then_some(position)).filter(|first| *first > end)
         {
-            append.batches.insert(0, filler.after_deletion(first)?);
+            append.batches.insert(0, filler.placeholder_before(first)?);
             append.skips_deleted = true;
         }
         Ok(append)

@@ -2,11 +2,9 @@
 //!
 //! Record timestamps play no part, because producers choose them.
 
-use ottla_types::mirror::{Failure, FailureCause, PartitionStatus};
+use ottla_types::mirror::PartitionStatus;
 use ottla_types::{Offset, TimestampMs};
 
-/// Without this, a topic with a very short `delete.retention.ms` could never be copied.
-const FIRST_COPY_MS: i64 = 30_000;
 const MIN_CHECKPOINT_INTERVAL_MS: i64 = 10_000;
 /// A complete copy reports no lag for this long after the last response.
 const FRESH_MS: i64 = 2_000;
@@ -58,19 +56,6 @@ impl Progress {
     #[must_use]
     pub fn may_miss_tombstone(&self, retention_ms: i64, now: TimestampMs) -> bool {
         now - self.complete_ms > retention_ms
-    }
-
-    /// Decides about compacted records at `offset` below metadata version 8, where a doubt cannot be stored.
-    pub fn check_gap(&self, offset: Offset, retention_ms: i64, now: TimestampMs) -> Result<(), Failure> {
-        let behind_ms = now - self.complete_ms;
-        if !self.may_miss_tombstone(retention_ms, now) || self.is_first_copy && behind_ms <= FIRST_COPY_MS {
-            return Ok(());
-        }
-        let message = format!(
-            "the source has compacted offset {offset}, and may have removed a tombstone or transaction marker: the \
-             copy is {behind_ms} ms behind, and delete.retention.ms is {retention_ms}"
-        );
-        Err(Failure::new(FailureCause::MissedTombstone, message).truncating_to(0))
     }
 
     /// True if the next leader would otherwise lose more than a quarter of the tombstones' retention.

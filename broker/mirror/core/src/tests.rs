@@ -1,7 +1,6 @@
 use super::*;
 use bytes::Bytes;
 use ottla_metadata::record::{EpochOffset, MirrorPartition};
-use ottla_records::control::RESET_PRODUCER_ID;
 use ottla_records::{BatchHeader, BuilderOptions, RecordBatchBuilder};
 use ottla_replication_core::EpochEnd;
 use ottla_types::mirror::{FailureCause, PartitionStatus};
@@ -15,7 +14,7 @@ fn batch(base_offset: i64, leader_epoch: i32, value: &str) -> Bytes {
     builder.build()
 }
 
-const FILLER: GapFiller = GapFiller { now: 0, needs_reset_marker: false };
+const FILLER: GapFiller = GapFiller { now: 0 };
 
 /// The base offset of each batch, and whether it is a placeholder.
 fn appended(records: &[u8], end: i64, position: i64, source_end: i64) -> Result<Vec<(i64, bool)>, Objection> {
@@ -41,15 +40,13 @@ fn deleted_offsets_are_crossed_by_a_placeholder_before_the_batch_that_was_cut() 
 }
 
 #[test]
-fn deleted_offsets_end_in_a_reset_marker_only_while_a_broker_may_need_it() {
-    for (needs_reset_marker, producer_id) in [(true, RESET_PRODUCER_ID), (false, -1)] {
-        let append = Append::of_gap(4, 10, 20, GapFiller { needs_reset_marker, ..FILLER }).unwrap();
-        let headers = append.batches.iter().map(|batch| batch.header);
-        let found: Vec<_> =
-            headers.map(|header| (header.base_offset, header.producer_id, header.is_control())).collect();
-        assert_eq!(found, [(9, producer_id, needs_reset_marker), (19, -1, false)]);
-        assert!(append.skips_deleted);
-    }
+fn deleted_offsets_end_in_a_placeholder() {
+    let append = Append::of_gap(4, 10, 20, FILLER).unwrap();
+    let headers = append.batches.iter().map(|batch| batch.header);
+    let found: Vec<_> =
+        headers.map(|header| (header.base_offset, header.producer_id, header.is_control())).collect();
+    assert_eq!(found, [(9, -1, false), (19, -1, false)]);
+    assert!(append.skips_deleted);
     assert!(!Append::of_gap(10, 10, 20, FILLER).unwrap().skips_deleted);
 }
 
@@ -110,7 +107,7 @@ fn a_copy_that_always_lags_a_little_misses_no_tombstone() {
     let mut progress = Progress::default();
     (1..=100).for_each(|second| progress.observe(second + 1, second, second * 1_000));
     assert_eq!(progress.status(100, 100_000).lag_ms, Some(1_000));
-    assert_eq!([104_000, 104_001].map(|now| progress.check_gap(100, 5_000, now).is_ok()), [true, false]);
+    assert_eq!([104_000, 104_001].map(|now| progress.may_miss_tombstone(5_000, now)), [false, true]);
 }
 
 #[test]

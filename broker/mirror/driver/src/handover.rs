@@ -10,9 +10,9 @@ use ottla_client::mirror::Patterns;
 use ottla_controller::MirrorCommand;
 use ottla_metadata::MirrorImage;
 use ottla_mirror_core::handover::{self, Facts, Plan, SourceFacts, current_step};
-use ottla_mirror_core::{HandoverChange, not_found};
-use ottla_types::mirror::{HandoverMode, HandoverReport, HandoverRequest, Intent, SourceTask};
-use ottla_types::{ApiError, ErrorCode};
+use ottla_mirror_core::not_found;
+use ottla_types::ApiError;
+use ottla_types::mirror::{HandoverMode, HandoverReport, HandoverRequest, Intent};
 use std::collections::BTreeSet;
 use std::sync::Arc;
 use std::time::Duration;
@@ -32,12 +32,6 @@ type Surveyed = Result<(Arc<Link>, Survey), String>;
 impl Mirrors {
     pub async fn hand_over(&self, name: &str, request: &HandoverRequest) -> Result<HandoverReport, ApiError> {
         self.confirm_metadata().await?;
-        if request.intent == Some(Intent::Switch)
-            && self.broker.metadata.image().has_broker_without_handovers()
-        {
-            let message = "A broker runs 0.4.0, so the caller must take the steps of a switch.";
-            return Err(ApiError::new(ErrorCode::UnsupportedVersion, message));
-        }
         let mirror = self.broker.metadata.image().mirrors().get(name).cloned().ok_or_else(not_found)?;
         if (request.mode, request.intent) == (HandoverMode::Check, Some(Intent::Failback)) {
             return self.try_failback(&mirror, &request.topics).await;
@@ -97,25 +91,13 @@ impl Mirrors {
             return Ok(report);
         }
         if let Some(change) = change {
-            report.warnings.extend(self.submit_change(&mirror.record.name, change).await?);
+            let command = MirrorCommand::HandOver(Box::new(change));
+            report.warnings.extend(self.broker.submit(&mirror.record.name, command).await?);
             report.has_begun = true;
         }
         let image = self.broker.metadata.image();
-        // Below metadata version 8, nothing keeps a drain from ending between the check and its cancellation.
-        if let Some(SourceTask::Unfence { topics }) = &mut report.source_task {
-            topics
-                .retain(|name| image.mirror_topic_by_name(name).is_some_and(|copy| !copy.record.has_ended()));
-        }
         report.handover.step = current_step(&report.handover, &image);
         Ok(report)
-    }
-
-    async fn submit_change(&self, mirror: &str, change: HandoverChange) -> Result<Vec<String>, ApiError> {
-        if self.broker.metadata.image().stores_handovers() {
-            return self.broker.submit(mirror, MirrorCommand::HandOver(Box::new(change))).await;
-        }
-        let Some(transition) = change.transition else { return Ok(Vec::new()) };
-        self.broker.submit(mirror, MirrorCommand::Transition { topics: change.topics, transition }).await
     }
 
     /// Names what only the source has. A mirror without topics has taken nothing over.

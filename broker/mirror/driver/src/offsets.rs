@@ -279,9 +279,6 @@ impl Round<'_> {
                 (blocked, "stop its workers here for a moment".to_owned())
             }
             Err(code) if code.is_retriable() => return self.check_stored(group, Err(code)),
-            Err(ErrorCode::UnsupportedVersion) => {
-                (offsets.keys().copied().collect(), "raise share.version".to_owned())
-            }
             Err(code) => (offsets.keys().copied().collect(), format!("remove the cause of {code}")),
         };
         for id in blocked {

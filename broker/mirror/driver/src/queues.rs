@@ -7,7 +7,6 @@ use ottla_client::mirror::SourceOffsets;
 use ottla_client::{CommittedOffset, Isolation, OffsetSpec};
 use ottla_groups_core::coordinator::CopiedOffsets;
 use ottla_groups_core::share::Group;
-use ottla_metadata::feature::{SHARE_GROUPS, SHARE_VERSION};
 use ottla_mirror_core::{awaits_source, follows_source};
 use ottla_queues_core::ShareKey;
 use ottla_types::{ApiError, ErrorCode, TopicIdPartition, TopicPartition};
@@ -100,9 +99,6 @@ impl Link {
         previous: Option<&CopiedOffsets>,
     ) -> Result<Vec<TopicIdPartition>, ErrorCode> {
         let queues = &self.broker.queues;
-        if self.broker.metadata.image().feature(SHARE_VERSION) < SHARE_GROUPS {
-            return Err(ErrorCode::UnsupportedVersion);
-        }
         let found = match queues.group(group).await {
             Ok(found) => found,
             Err(ApiError { code: ErrorCode::GroupIdNotFound, .. }) => Group::default(),

@@ -23,7 +23,7 @@ const PEER_TIMEOUT: Duration = Duration::from_secs(2);
 pub struct ReportRequest {
     pub cluster_id: String,
     pub mirror: String,
-    /// Without one, and from a broker of 0.4.0, the response has the progress.
+    /// Without one, the response has the progress.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     question: Option<Question>,
 }
@@ -50,7 +50,7 @@ pub struct BrokerReport {
     pub(super) source_error: Option<String>,
     pub(super) warnings: Vec<String>,
     pub(super) copied_bytes: u64,
-    /// The response to [`Question::Positions`]. A broker of 0.4.0 is not waited for.
+    /// The response to [`Question::Positions`].
     #[serde(skip_serializing_if = "std::ops::Not::not")]
     pub(super) lacks_positions: bool,
     #[serde(skip_serializing_if = "Vec::is_empty")]

@@ -146,9 +146,6 @@ impl Link {
 
     /// An override that a promotion at the source has made of this cluster's default still counts as a default.
     fn inherited(&self, settings: &CopiedSettings, origin: Option<&TopicOrigin>) -> BTreeMap<String, String> {
-        if !self.broker.metadata.image().stores_handovers() {
-            return BTreeMap::new();
-        }
         let mut inherited = origin.map(|origin| origin.pinned.clone()).unwrap_or_default();
         inherited.retain(|key, value| settings.copied.get(key) == Some(value));
         inherited.extend(settings.inherited.clone());

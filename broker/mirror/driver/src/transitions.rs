@@ -31,10 +31,9 @@ pub(super) async fn run(broker: Arc<Dependencies>, mirror: String) {
             _ = published.changed().await;
         } else {
             let (replicas, now) = (broker.replicas.clone(), broker.clock.now());
-            let needs_reset_marker = broker.metadata.image().needs_reset_markers();
             let advance = move || {
                 let led = pending.iter().filter_map(|it| replicas.get(it.partition.id()));
-                led.filter_map(|replica| replica.advance_mirror(needs_reset_marker, now)).collect()
+                led.filter_map(|replica| replica.advance_mirror(now)).collect()
             };
             let reports: Vec<_> = ottla_runtime::spawn_blocking(advance).await.unwrap_or_default();
             for chunk in reports.chunks(REPORTS_PER_REQUEST) {

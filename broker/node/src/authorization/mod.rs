@@ -11,7 +11,6 @@ use crate::metrics::Metrics;
 use crate::network::ConnectionInfo;
 use ottla_metadata::Acls;
 use ottla_metadata::authorizer::{Authorizer, Requester, Rule};
-use ottla_metadata::feature::{METADATA_VERSION, NETWORK_ACLS};
 use ottla_protocol::ApiKey;
 use ottla_types::acl::{Acl, Operation, Resource, ResourceType, WILDCARD};
 use ottla_types::broker_key;
@@ -105,15 +104,9 @@ impl Authorization {
     }
 }
 
-/// Names the ACLs that match no client. Every upgrade restarts the brokers, so this precedes a raise of the level.
+/// Names the ACLs that match no client.
 pub fn warn_of_idle_acls(acls: &Acls) {
     const LOGGED_ACLS: usize = 100;
-    for acl in acls.dormant().iter().take(LOGGED_ACLS) {
-        tracing::warn!(
-            acl = acl.to_string(),
-            "an ACL for a network takes effect at {METADATA_VERSION} {NETWORK_ACLS}"
-        );
-    }
     for acl in acls.ineffective().iter().take(LOGGED_ACLS) {
         warn_of_ineffective_acl(acl);
     }

@@ -77,7 +77,7 @@ pub struct Process {
     pub log: Option<LogSummary>,
     /// Larger Raft messages are to be sent in [pieces](super::pieces) of this size.
     pub piece_bytes: usize,
-    /// The process serves several fetch sessions of one follower at a time.
+    /// Always true. Without it, a follower of 0.5.0 would open only one fetch session.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub serves_streams: bool,
     /// The process has received a stop signal.

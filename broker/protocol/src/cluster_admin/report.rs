@@ -81,8 +81,6 @@ pub struct BrokerReport {
     pub listeners_without_signing_keys: Vec<String>,
     /// The listeners that use earlier keys of their identity provider, because the last fetch has failed.
     pub listeners_with_stale_signing_keys: Vec<String>,
-    /// Some of the ACLs for networks that the feature level keeps from applying; empty if there are none.
-    pub dormant_acls: String,
     /// Some of the ACLs whose host matches no client; empty if there are none.
     pub ineffective_acls: String,
     /// The limits that it has nearly used up, or at which it has recently refused something.

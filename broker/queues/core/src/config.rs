@@ -2,7 +2,6 @@
 
 use super::log::RecordInfo;
 use super::{Filter, Selector};
-use ottla_metadata::feature::{JOB_QUEUES, SHARE_VERSION};
 use ottla_metadata::{ConfigResource, ConfigResourceKind, Image, StaticSettings};
 use ottla_types::settings::group;
 use ottla_types::share::{
@@ -74,8 +73,6 @@ pub struct Config {
     pub is_ordered: bool,
     /// The group's settings name the topic, which only a principal that may read it can do.
     pub is_declared: bool,
-    /// All brokers know [`super::Cause::Removed`].
-    pub stores_removals: bool,
 }
 
 /// The topics to which a group subscribes through its settings.
@@ -131,7 +128,6 @@ impl Config {
             has_job_rules: flag(JOB_RULES),
             is_ordered: flag(KEY_ORDER),
             is_declared: declared_topics(image, group_id).any(|name| name == topic),
-            stores_removals: image.feature(SHARE_VERSION) >= JOB_QUEUES,
             offset_reset: OffsetReset::parse(&text("share.auto.offset.reset")).unwrap_or(OffsetReset::Latest),
             is_read_committed: text("share.isolation.level").eq_ignore_ascii_case("read_committed"),
             lock_duration_ms: number("share.record.lock.duration.ms") as i32,

@@ -25,7 +25,6 @@ pub enum Cause {
     Rejected = 0,
     DeliveryLimit = 1,
     Expired = 2,
-    /// This needs `share.version` 3.
     Removed = 3,
 }
 

@@ -31,7 +31,7 @@ pub enum Call {
     Describe(ShareKey),
     /// To the leader of a dead-letter partition, with a batch in Base64.
     DeadLetters(TopicIdPartition, String),
-    /// To the leader of the key's partition. This call and the following ones need `share.version` 3.
+    /// To the leader of the key's partition.
     StartOfSubscription(ShareKey),
     /// To all brokers, with the group and the sender.
     Notice(Arc<str>, BrokerId, Notice),
@@ -156,7 +156,7 @@ impl Queues {
         }
     }
 
-    /// Makes one of the calls of `share.version` 3, which are answered from memory.
+    /// Makes one of the calls that are answered from memory.
     pub(super) async fn ask(self: &Arc<Self>, to: BrokerId, call: Call) -> Outcome {
         if to == self.broker.config.node_id {
             return self.answer(call).await;
@@ -166,7 +166,7 @@ impl Queues {
 
     /// Returns `None` if the partition's leader cannot tell now.
     pub(super) async fn ask_for_start(self: &Arc<Self>, key: ShareKey) -> Option<Offset> {
-        let leader = self.other_leader(key.id).ok().filter(|_| self.has_job_queues())?;
+        let leader = self.other_leader(key.id).ok()?;
         match self.ask(leader.unwrap_or(self.broker.config.node_id), Call::StartOfSubscription(key)).await {
             Ok(Reply::Offset(offset)) => Some(offset),
             _ => None,

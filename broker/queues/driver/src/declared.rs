@@ -23,7 +23,7 @@ impl Queues {
         loop {
             sleep(MIN_INTERVAL).await;
             let seen = self.broker.metadata.image();
-            let is_loading = self.check_enabled().is_ok() && self.initialize_missing().await;
+            let is_loading = self.initialize_missing().await;
             if !is_loading {
                 let has_changed = |image: &Image| {
                     !image.has_same_configs(&seen) || image.topic_ids().len() != seen.topic_ids().len()

@@ -28,7 +28,6 @@ pub struct Progress {
     pub leader_epoch: LeaderEpoch,
     /// `None` until the start offset is resolved.
     pub counts: Option<RecordCounts>,
-    /// 0.4.0 reports neither of these two.
     pub due: Option<DueJobs>,
     pub end_offset: Option<Offset>,
 }

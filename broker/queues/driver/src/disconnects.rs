@@ -30,7 +30,7 @@ impl Queues {
         for key in keys {
             let is_working = !connection.job_time().is_zero()
                 && self.sessions.lock().silence(&key, connection.id) >= Some(MIN_IDLE_TIME);
-            if is_working && end == SessionEnd::Failed && self.has_job_queues() {
+            if is_working && end == SessionEnd::Failed {
                 ottla_runtime::spawn(self.clone().await_return(key, connection.id));
             } else {
                 self.end_session(&key, connection.id, end);

@@ -33,7 +33,7 @@ use ottla_coordinator::batcher::Batcher;
 use ottla_coordinator::shard::Shard;
 use ottla_coordinator::shards::Shards;
 use ottla_groups::GroupCoordinator;
-use ottla_metadata::{Image, feature};
+use ottla_metadata::Image;
 use ottla_node::config::BrokerConfig;
 use ottla_node::metadata::Metadata;
 use ottla_node::process::clock::Clock;
@@ -42,7 +42,7 @@ use ottla_node::rpc::plane::Lane;
 use ottla_queues_core::{Config, MemoryQuota, ShareKey};
 use ottla_replication::membership::registration::Registration;
 use ottla_replication::replicas::{Partition, Replicas};
-use ottla_types::{ApiError, ErrorCode, TopicId, TopicIdPartition, broker_key};
+use ottla_types::{ErrorCode, TopicId, TopicIdPartition, broker_key};
 use parking_lot::Mutex;
 use samples::Sample;
 use served_group::Permits;
@@ -131,20 +131,6 @@ impl Queues {
         })
     }
 
-    /// Fails with `UnsupportedVersion` until `share.version` is raised.
-    pub fn check_enabled(&self) -> Result<(), ApiError> {
-        if self.broker.metadata.image().feature(feature::SHARE_VERSION) >= feature::SHARE_GROUPS {
-            return Ok(());
-        }
-        let message = "Share groups are disabled. Run `ottla cluster features --set share.version=3`.";
-        Err(ApiError::new(ErrorCode::UnsupportedVersion, message))
-    }
-
-    /// Whether all brokers know the calls for job queues.
-    fn has_job_queues(&self) -> bool {
-        self.broker.metadata.image().feature(feature::SHARE_VERSION) >= feature::JOB_QUEUES
-    }
-
     /// Does the periodic work, until the task is aborted.
     pub async fn monitor(self: Arc<Self>) {
         futures::future::join3(self.sample_groups(), self.follow_declarations(), self.hold_unfinished())
@@ -158,9 +144,7 @@ impl Queues {
         loop {
             let image = self.broker.metadata.image();
             self.follow_shards(&seen, &image, &mut tasks);
-            let has_same_level =
-                image.feature(feature::SHARE_VERSION) == seen.feature(feature::SHARE_VERSION);
-            if !image.has_same_configs(&seen) || !has_same_level {
+            if !image.has_same_configs(&seen) {
                 self.update_rules();
                 let all: Vec<_> = self.partitions.lock().values().cloned().collect();
                 all.iter().for_each(|partition| {

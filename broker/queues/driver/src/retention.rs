@@ -58,9 +58,7 @@ impl Queues {
                 *self.metrics.backlogs.lock() = Backlogs::default();
                 continue;
             }
-            if self.has_job_queues() {
-                self.update_holds(&topics).await;
-            }
+            self.update_holds(&topics).await;
             let max_entries = self.broker.config.metrics_groups_max;
             let measure = move || Backlogs::measure(&topics, max_entries);
             if let Ok(backlogs) = ottla_runtime::spawn_blocking(measure).await {

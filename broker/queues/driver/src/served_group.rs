@@ -129,7 +129,7 @@ impl Queues {
     /// The brokers that get notices.
     fn other_brokers(&self) -> Vec<BrokerId> {
         let image = self.broker.metadata.image();
-        let running = image.data_brokers().filter(|broker| !broker.fenced && self.has_job_queues());
+        let running = image.data_brokers().filter(|broker| !broker.fenced);
         running.map(|broker| broker.id).filter(|id| *id != self.broker.config.node_id).collect()
     }
 

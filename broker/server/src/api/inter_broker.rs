@@ -251,7 +251,6 @@ impl InterBrokerApi {
         let body = (has_peers && request.body.len() <= peer::MAX_REQUEST_BYTES)
             .then(|| wire::from_json::<peer::Request>(&request.body).ok());
         match body.flatten() {
-            // The caller takes a closed connection for an older broker.
             Some(body) if self.peers.cluster_id() != Some(&body.cluster_id) => {
                 reply(&request.header, &"other_cluster")
             }

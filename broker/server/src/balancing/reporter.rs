@@ -1,7 +1,7 @@
 //! Measures the replicas once in each interval, and those that are moving every few seconds.
 
 use ottla_controller::balance::{Call, Histories, Outcome, Report, Traffic, View, Volumes};
-use ottla_metadata::{Image, feature};
+use ottla_metadata::Image;
 use ottla_node::config::BrokerConfig;
 use ottla_node::metadata::Metadata;
 use ottla_node::process::blocking;
@@ -84,9 +84,7 @@ impl LoadReporter {
     fn is_needed(&self, image: &Image) -> bool {
         let serves =
             image.broker(self.config.node_id).is_some_and(|me| me.is_active() && !me.is_controller_only());
-        serves
-            && image.feature(feature::METADATA_VERSION) >= feature::BALANCING
-            && image.data_brokers().nth(1).is_some()
+        serves && image.data_brokers().nth(1).is_some()
     }
 
     fn sample_traffic(&self, elapsed_ms: u64) -> Vec<(TopicIdPartition, Traffic)> {

@@ -1,7 +1,7 @@
 //! Sends Kafka's transaction requests to other brokers.
 
 use kafka_protocol::protocol::Decodable;
-use ottla_metadata::{Image, feature};
+use ottla_metadata::Image;
 use ottla_node::metadata::Metadata;
 use ottla_node::rpc::Peers;
 use ottla_protocol::RequestBody;
@@ -35,9 +35,6 @@ impl PeerClient {
     }
 }
 
-/// A broker of an older release would close the connection, and be suspected of having failed.
 fn serves_transactions(image: &Image, id: BrokerId) -> bool {
-    let broker = image.broker(id).filter(|broker| !broker.fenced);
-    broker
-        .is_some_and(|broker| broker.features.iter().any(|range| range.name == feature::TRANSACTION_VERSION))
+    image.broker(id).is_some_and(|broker| !broker.fenced)
 }

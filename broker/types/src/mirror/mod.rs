@@ -16,7 +16,7 @@ pub use status::{
     AbortedTransaction, MirrorState, MirrorStatus, PartitionStatus, StopPoint, TopicOrigin, TopicStatus,
 };
 
-/// The level of `ottla.metadata.version` that mirrors need.
+/// The level of `ottla.metadata.version` from which an Ottla source has mirrors itself.
 pub const FEATURE_LEVEL: i16 = 5;
 /// The most mirrors in one cluster.
 pub const MAX_MIRRORS: usize = 16;

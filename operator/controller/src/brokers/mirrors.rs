@@ -7,21 +7,13 @@ use ottla_operator_core::mirrors::Fence;
 use ottla_types::ErrorCode;
 use std::collections::BTreeSet;
 
-pub(super) async fn describe(admin: &Admin) -> Result<Option<Vec<MirrorStatus>>, String> {
-    if_supported(admin.mirrors().await)
+pub(super) async fn describe(admin: &Admin) -> Result<Vec<MirrorStatus>, String> {
+    admin.mirrors().await.map_err(text)
 }
 
 pub(super) async fn read_only_topics(admin: &Admin) -> Result<BTreeSet<String>, String> {
-    let origins = if_supported(admin.topic_origins().await)?.unwrap_or_default();
+    let origins = admin.topic_origins().await.map_err(text)?;
     Ok(origins.into_iter().filter(|origin| origin.stops.is_none()).map(|origin| origin.name).collect())
-}
-
-/// A broker that does not know a request reports it as invalid.
-fn if_supported<T>(response: Result<T, ClientError>) -> Result<Option<T>, String> {
-    match response.as_ref().err().and_then(ClientError::code) {
-        Some(ErrorCode::UnsupportedVersion | ErrorCode::InvalidRequest) => Ok(None),
-        _ => response.map(Some).map_err(text),
-    }
 }
 
 pub(super) async fn fence(Fence { config, cluster_id, topics }: Fence) -> Result<(), String> {

@@ -52,8 +52,6 @@ pub struct NewTopic {
     pub partitions: i32,
     /// `None` selects the cluster's `default.replication.factor`.
     pub replication_factor: Option<i32>,
-    /// The replicas of each partition. If not empty, this overrides `partitions` and `replication_factor`.
-    pub assignments: Vec<Vec<i32>>,
     pub config: Properties,
 }
 
@@ -90,9 +88,7 @@ pub trait Brokers: Send + Sync {
     fn describe(&self) -> AdminFuture<'_, ClusterMetadata>;
     /// Returns the cluster's feature levels, with those that any one broker supports.
     fn features(&self) -> AdminFuture<'_, Vec<FeatureLevel>>;
-    /// Names some of the ACLs for networks that the feature level keeps from applying; empty if there are none.
-    fn dormant_acls(&self, broker: i32) -> AdminFuture<'_, String>;
-    /// Returns the limits that a broker is near. A broker of 0.4.0 or earlier warns of none.
+    /// Returns the limits that a broker is near.
     fn near_limits(&self, broker: i32) -> AdminFuture<'_, Vec<LimitView>>;
     /// Returns a broker's view of its bucket, or `None` if it has none.
     fn tier_report(&self, broker: i32) -> AdminFuture<'_, Option<TierReport>>;
@@ -100,10 +96,10 @@ pub trait Brokers: Send + Sync {
     fn restore(&self, request: Restore) -> AdminFuture<'_, RestoreState>;
     /// Makes the cluster the owner of its folder in the bucket.
     fn take_over_bucket(&self) -> AdminFuture<'_, ()>;
-    /// Describes the effect of the loss of each zone, broker and disk. `None` if the brokers are too old.
-    fn tolerance(&self) -> AdminFuture<'_, Option<Tolerance>>;
-    /// Returns the minimum ISR and the allowed racks of each topic. `None` if the brokers are too old.
-    fn topic_rules(&self) -> AdminFuture<'_, Option<BTreeMap<String, TopicRules>>>;
+    /// Describes the effect of the loss of each zone, broker and disk.
+    fn tolerance(&self) -> AdminFuture<'_, Tolerance>;
+    /// Returns the minimum ISR and the allowed racks of each topic.
+    fn topic_rules(&self) -> AdminFuture<'_, BTreeMap<String, TopicRules>>;
     /// Raises these features to these levels, unless a registered broker lacks one of them.
     fn raise_features(&self, levels: Vec<(String, i32)>) -> AdminFuture<'_, ()>;
     /// Returns the size of a broker's volume and of its replicas.
@@ -153,8 +149,8 @@ pub trait Brokers: Send + Sync {
     fn queue_status(&self, id: String) -> AdminFuture<'_, Option<QueueStatus>>;
     /// Runs one bounded step of a redrive. After an error, nothing has been produced.
     fn redrive(&self, step: RedriveStep) -> AdminFuture<'_, RedriveOutcome>;
-    /// Describes all mirrors, or returns `None` if the brokers do not support them.
-    fn mirrors(&self) -> AdminFuture<'_, Option<Vec<MirrorStatus>>>;
+    /// Describes all mirrors.
+    fn mirrors(&self) -> AdminFuture<'_, Vec<MirrorStatus>>;
     /// Lists the mirror topics that have not been promoted.
     fn mirrored_topics(&self) -> AdminFuture<'_, BTreeSet<String>>;
     /// Takes a handover of a mirror as far as the brokers can.

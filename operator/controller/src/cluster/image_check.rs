@@ -44,7 +44,6 @@ pub(super) async fn observe(
 fn view(pod: &Pod) -> ImageCheckView {
     let status = pod.status.clone().unwrap_or_default();
     let problem = match status.phase.as_deref() {
-        // In an older image, one container fails as intended while the other still runs.
         Some("Running") => None,
         Some("Succeeded") => Some("it reported no feature levels".to_owned()),
         _ => status.message.or_else(|| diagnose::pod_problem(pod)),

@@ -10,7 +10,7 @@ use k8s_openapi::api::core::v1::{ContainerStatus, PersistentVolumeClaim, Pod, Po
 use k8s_openapi::jiff::Timestamp;
 use kube::ResourceExt;
 use kube::api::ListParams;
-use ottla_operator_core::cluster::{Cluster, FeatureLevel, PoolId, TlsMode, VolumeReport};
+use ottla_operator_core::cluster::{Cluster, PoolId, TlsMode, VolumeReport};
 use ottla_operator_core::listeners::InterBroker;
 use ottla_operator_core::objects::{self, ClaimTemplate, ManagedMetadata};
 use ottla_operator_core::observed::{
@@ -214,12 +214,6 @@ async fn describe(
 ) -> Result<BrokersView, String> {
     let mut view = admin.describe().await?.view;
     view.features = admin.features().await?;
-    if view.features.iter().any(FeatureLevel::can_enable_network_acls) {
-        let active = view.data_brokers().filter(|(_, broker)| broker.is_active).map(|(id, _)| *id);
-        let asked = active.min_by_key(|id| *id != view.controller).unwrap_or(view.controller);
-        let dormant = admin.dormant_acls(asked).await.unwrap_or_else(|error| format!("unknown ({error})"));
-        view.dormant_acls = Some(dormant).filter(|acls| !acls.is_empty());
-    }
     let brokers = view.brokers.iter_mut();
     for (&id, broker) in
         brokers.filter(|(id, broker)| broker.is_active && pods.get(id).is_some_and(|pod| pod.is_ready))

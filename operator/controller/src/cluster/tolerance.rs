@@ -24,7 +24,7 @@ async fn bounded<T>(request: AdminFuture<'_, T>) -> Result<T, String> {
 /// Adds the tolerance to the brokers' view. A failure leaves only the tolerance unknown.
 pub(super) async fn read(observation: &mut Observation) {
     if let (Some(admin), Ok(view)) = (&observation.admin, &mut observation.brokers) {
-        view.tolerance = bounded(admin.tolerance()).await.transpose();
+        view.tolerance = Some(bounded(admin.tolerance()).await);
     }
 }
 

@@ -5,7 +5,6 @@ use crate::brokers::{self, Brokers};
 use crate::dependents::{concurrently, list};
 use crate::topics::TopicContext;
 use kube::ResourceExt;
-use ottla_metadata::feature::{JOB_QUEUES, SHARE_VERSION};
 use ottla_operator_core::cluster::Cluster;
 use ottla_operator_core::dependent::Dependent;
 use ottla_operator_core::group::Group;
@@ -36,20 +35,15 @@ pub(super) async fn observe(
     let admin = brokers::connect(&topics.context, &cluster, PURPOSE).await?;
     let ids: BTreeSet<String> = resources.iter().map(|group| group.group_id().to_owned()).collect();
     let configs = admin.group_configs(ids.into_iter().collect()).await?;
-    let features = admin.features().await?;
-    let has_job_queues =
-        features.iter().any(|feature| feature.name == SHARE_VERSION && feature.level >= JOB_QUEUES);
-    let mut view = GroupsView { configs, has_job_queues, ..GroupsView::default() };
-    if has_job_queues {
-        let deadline = Instant::now() + COORDINATOR_TIMEOUT;
-        let mut requests = Vec::new();
-        for (id, config) in &view.configs {
-            if groups::dead_letter_topic(config).is_some() {
-                requests.push(queue_status(&*admin, id.clone(), deadline));
-            }
+    let mut view = GroupsView { configs, ..GroupsView::default() };
+    let deadline = Instant::now() + COORDINATOR_TIMEOUT;
+    let mut requests = Vec::new();
+    for (id, config) in &view.configs {
+        if groups::dead_letter_topic(config).is_some() {
+            requests.push(queue_status(&*admin, id.clone(), deadline));
         }
-        view.queues = concurrently(requests).await.into_iter().collect();
     }
+    view.queues = concurrently(requests).await.into_iter().collect();
     if resources.iter().any(|group| groups::declares_topics(group)) {
         view.topics = known_topics(topics, &*admin, &cluster, resources).await?;
     }

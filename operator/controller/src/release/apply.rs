@@ -2,14 +2,13 @@
 
 use super::change::Change;
 use super::rollback::rollback;
-use super::{Hook, RELEASE_LABEL, kinds, release_name, wait, with_retries};
+use super::{Hook, RELEASE_LABEL, release_name, wait, with_retries};
 use crate::context::ReconcileError;
 use k8s_openapi::api::batch::v1::Job;
 use k8s_openapi::api::core::v1::ConfigMap;
-use kube::api::{Api, DeleteParams, DynamicObject, ListParams, Patch, PatchParams};
-use kube::{Client, ResourceExt};
+use kube::Client;
+use kube::api::{Api, DeleteParams, ListParams};
 use ottla_operator_core::release::retain_omitted;
-use serde_json::json;
 use std::time::Duration;
 
 #[derive(Debug, Clone, clap::Args)]
@@ -58,33 +57,8 @@ async fn attempt(client: &Client, hook: &Hook) -> anyhow::Result<ConfigMap> {
     for change in &changes {
         println!("{change} {}", if change.is_removal { "deleted" } else { "applied" });
     }
-    disown(client, &values).await?;
     delete_earlier_jobs(client, hook, &values).await?;
     Ok(values)
-}
-
-/// Replaces the owner reference of earlier charts with the label, on resources that are no longer in the
-/// values.
-async fn disown(client: &Client, values: &ConfigMap) -> Result<(), ReconcileError> {
-    for kind in kinds().iter().filter(|kind| matches!(kind.kind.as_str(), "Cluster" | "Topic")) {
-        let api = Api::<DynamicObject>::namespaced_with(
-            client.clone(),
-            &values.namespace().unwrap_or_default(),
-            kind,
-        );
-        for resource in api.list(&ListParams::default()).await? {
-            let (ours, others): (Vec<_>, Vec<_>) = resource
-                .owner_references()
-                .iter()
-                .partition(|owner| Some(&owner.uid) == values.metadata.uid.as_ref());
-            if !ours.is_empty() {
-                let labels = json!({RELEASE_LABEL: release_name(values), "app.kubernetes.io/instance": null});
-                let patch = Patch::Merge(json!({"metadata": {"ownerReferences": others, "labels": labels}}));
-                api.patch(&resource.name_any(), &PatchParams::default(), &patch).await?;
-            }
-        }
-    }
-    Ok(())
 }
 
 /// Jobs are named after their values. Without Helm's hooks, a finished Job would keep earlier values from

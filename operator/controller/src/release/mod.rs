@@ -95,8 +95,6 @@ fn release_name(values: &ConfigMap) -> &str {
     values.labels().get("app.kubernetes.io/instance").map_or("", String::as_str)
 }
 
-/// Charts before 0.3.0 made the ConfigMap the owner instead of setting the label.
 fn belongs_to(resource: &impl Resource, values: &ConfigMap) -> bool {
     resource.labels().get(RELEASE_LABEL).is_some_and(|release| release == release_name(values))
-        || resource.owner_references().iter().any(|owner| Some(&owner.uid) == values.metadata.uid.as_ref())
 }

@@ -7,7 +7,7 @@ use super::{Hook, is_transient, with_retries};
 use futures::{StreamExt, stream};
 use k8s_openapi::api::core::v1::ConfigMap;
 use kube::Client;
-use ottla_operator_core::release::Chart;
+use ottla_operator_core::release;
 use std::time::Duration;
 
 /// Shorter than the Job's `activeDeadlineSeconds`, at which it would fail.
@@ -24,7 +24,7 @@ pub(super) async fn rollback(client: Client, hook: &Hook) {
 }
 
 async fn attempt(client: &Client, hook: &Hook) -> anyhow::Result<()> {
-    let rehearsal = Rehearsal::run(client, &hook.values(client).await?, Chart::Current).await?;
+    let rehearsal = Rehearsal::run(client, &hook.values(client).await?).await?;
     for objection in &rehearsal.objections {
         println!("WARNING: not rolled back: {objection}");
     }
@@ -48,9 +48,13 @@ pub(super) struct Rehearsal {
 }
 
 impl Rehearsal {
-    pub async fn run(client: &Client, values: &ConfigMap, chart: Chart) -> anyhow::Result<Self> {
+    pub fn refusal(objection: String) -> Self {
+        Self { objections: vec![objection], ..Self::default() }
+    }
+
+    pub async fn run(client: &Client, values: &ConfigMap) -> anyhow::Result<Self> {
         let tasks = stream::iter(Change::all(client, values)?)
-            .map(|change| async move { (change.to_string(), rehearse(change, values, chart).await) });
+            .map(|change| async move { (change.to_string(), rehearse(change, values).await) });
         let (mut results, mut all) = (tasks.buffered(CONCURRENCY), Self::default());
         while let Some((subject, result)) = results.next().await {
             match result {
@@ -67,20 +71,15 @@ impl Rehearsal {
 }
 
 /// Returns the change to send, if any, and the notes on it.
-async fn rehearse(
-    mut change: Change,
-    values: &ConfigMap,
-    chart: Chart,
-) -> anyhow::Result<(Option<Change>, Vec<String>)> {
+async fn rehearse(mut change: Change, values: &ConfigMap) -> anyhow::Result<(Option<Change>, Vec<String>)> {
     let existing = change.existing(values).await?;
-    let restore = chart
-        .restore(change.resource.take(), change.is_removal, existing.as_ref())
+    let restore = release::restore(change.resource.take(), change.is_removal, existing.as_ref())
         .map_err(anyhow::Error::msg)?;
     let Some(resource) = restore.resource else { return Ok((None, restore.notes)) };
     change.resource = resource;
     if let Some(existing) = existing {
         // The dry run evaluates every validation rule, and merges the fields of other managers.
-        let objections = chart.objections(&change.kind, &existing, &change.send(true).await?);
+        let objections = release::objections(&change.kind, &existing, &change.send(true).await?);
         anyhow::ensure!(objections.is_empty(), objections.join("; "));
     }
     Ok((Some(change), restore.notes))

@@ -97,15 +97,9 @@ fn collect(resources: &[&Topic], plans: &[TopicPlan], ready: &BTreeSet<usize>) -
         for action in plan.actions.iter().cloned() {
             match action {
                 Action::AddFinalizer | Action::RemoveFinalizer | Action::RecordCreating => {}
-                Action::Create { partitions, replication_factor, assignments, config } => {
+                Action::Create { partitions, replication_factor, config } => {
                     let name = name.clone();
-                    requests.create.push(NewTopic {
-                        name,
-                        partitions,
-                        replication_factor,
-                        assignments,
-                        config,
-                    });
+                    requests.create.push(NewTopic { name, partitions, replication_factor, config });
                 }
                 Action::CreatePartitions { count, assignments } => {
                     requests.grow.push(NewPartitions { name: name.clone(), count, assignments });

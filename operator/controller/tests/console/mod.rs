@@ -2,7 +2,7 @@
 
 use super::*;
 use ottla_operator_core::certificates::SecretView;
-use ottla_operator_core::release::{Chart, retain_omitted};
+use ottla_operator_core::release::{objections, retain_omitted};
 use ottla_operator_core::validate;
 
 const SERVICE: &str = "/api/v1/namespaces/shop/services/prod-console";
@@ -92,9 +92,7 @@ fn conflicts_with_the_console_are_refused_only_if_the_cluster_has_the_field() {
 #[test]
 fn neither_a_rollback_nor_omitted_peers_open_the_console() {
     let widens = |current: &Value, target: &Value| {
-        !Chart::Current
-            .objections("Cluster", &json!({"spec": {"console": current}}), &json!({"console": target}))
-            .is_empty()
+        !objections("Cluster", &json!({"spec": {"console": current}}), &json!({"console": target})).is_empty()
     };
     let (open, restricted) = (json!({}), json!({"networkPolicyPeers": [{"podSelector": {}}]}));
     for narrow in [&Value::Null, &json!({"readOnly": true}), &restricted] {

@@ -142,10 +142,6 @@ impl Brokers for FakeAdmin {
         async { Ok(self.metadata.view.features.clone()) }.boxed()
     }
 
-    fn dormant_acls(&self, _broker: i32) -> AdminFuture<'_, String> {
-        async { Ok(self.metadata.view.dormant_acls.clone().unwrap_or_default()) }.boxed()
-    }
-
     fn near_limits(&self, broker: i32) -> AdminFuture<'_, Vec<LimitView>> {
         async move { Ok(self.metadata.view.near_limits.get(&broker).cloned().unwrap_or_default()) }.boxed()
     }
@@ -162,12 +158,12 @@ impl Brokers for FakeAdmin {
         async { Err("the brokers have no bucket".to_owned()) }.boxed()
     }
 
-    fn tolerance(&self) -> AdminFuture<'_, Option<Tolerance>> {
-        async { self.metadata.view.tolerance.clone().transpose() }.boxed()
+    fn tolerance(&self) -> AdminFuture<'_, Tolerance> {
+        async { self.metadata.view.tolerance.clone().unwrap_or_else(|| Ok(Tolerance::default())) }.boxed()
     }
 
-    fn topic_rules(&self) -> AdminFuture<'_, Option<BTreeMap<String, TopicRules>>> {
-        async { Ok(None) }.boxed()
+    fn topic_rules(&self) -> AdminFuture<'_, BTreeMap<String, TopicRules>> {
+        async { Ok(BTreeMap::new()) }.boxed()
     }
 
     fn raise_features(&self, levels: Vec<(String, i32)>) -> AdminFuture<'_, ()> {
@@ -299,8 +295,8 @@ impl Brokers for FakeAdmin {
         async { Err("no answer".to_owned()) }.boxed()
     }
 
-    fn mirrors(&self) -> AdminFuture<'_, Option<Vec<MirrorStatus>>> {
-        async { Ok(Some(self.this.mirrors.lock().unwrap().all.values().cloned().collect())) }.boxed()
+    fn mirrors(&self) -> AdminFuture<'_, Vec<MirrorStatus>> {
+        async { Ok(self.this.mirrors.lock().unwrap().all.values().cloned().collect()) }.boxed()
     }
 
     fn mirrored_topics(&self) -> AdminFuture<'_, BTreeSet<String>> {

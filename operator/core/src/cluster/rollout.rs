@@ -36,7 +36,7 @@ pub struct Rollout {
     #[schemars(range(min = 1, max = 1000))]
     pub max_moves: i32,
     /// Rate at which each broker sends and receives the replicas that are moved. The default is 10 MiB a
-    /// second. Moves are throttled only from `ottla.metadata.version` 4.
+    /// second.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(range(min = 1, max = 1_000_000_000_000_i64))]
     pub move_bytes_per_second: Option<i64>,

@@ -60,7 +60,7 @@ pub struct GroupSpec {
     #[schemars(length(min = 1, max = 255))]
     pub group_id: Option<String>,
 
-    /// Declares the group as a job queue with a retry backoff and dead letters. This needs `share.version` 3.
+    /// Declares the group as a job queue with a retry backoff and dead letters.
     /// `config` can override the defaults of a queue, but must not contain a setting that has a field here.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub queue: Option<Queue>,

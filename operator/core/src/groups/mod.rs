@@ -23,7 +23,6 @@ use crate::group::{Group, GroupStatus};
 use crate::teams::Team;
 use crate::topics::PartitionBudget;
 use crate::{conditions, decoding};
-use ottla_metadata::feature::{JOB_QUEUES, SHARE_VERSION};
 use ottla_types::share::{QueueStatus, TOPICS};
 use status::{Obstacle, Reason};
 use std::collections::BTreeMap;
@@ -34,8 +33,6 @@ pub struct GroupsView {
     pub teams: Vec<Team>,
     /// The config overrides by group id, without the groups that could not be described.
     pub configs: BTreeMap<String, Properties>,
-    /// The cluster's `share.version` is at least [`JOB_QUEUES`].
-    pub has_job_queues: bool,
     /// The coordinators' responses by group id, for the groups that have a dead-letter topic.
     pub queues: BTreeMap<String, Result<QueueStatus, String>>,
     /// This is needed only if a Group [declares topics](declares_topics).
@@ -222,11 +219,6 @@ fn check<'a>(group: &Group, view: &'a GroupsView) -> Result<(Properties, &'a Pro
     // The withdrawal is a change of its own, or a setting that the brokers refuse could prevent it.
     if admission::lost_keys(group, &view.teams, current).contains(&TOPICS) {
         return Err((Reason::Changing, "a topic that the team may not read is being withdrawn".to_owned()));
-    }
-    if group.spec.queue.is_some() && !view.has_job_queues {
-        let message =
-            format!("spec.queue needs {SHARE_VERSION} {JOB_QUEUES}; raise it in the Cluster's spec.features");
-        return Err((Reason::Refused, message));
     }
     Ok((wanted, current))
 }

@@ -105,7 +105,7 @@ fn dead_letter_problem(
     config: &Properties,
     view: &GroupsView,
 ) -> Result<Option<String>, Obstacle> {
-    let Some(name) = settings::dead_letter_topic(config).filter(|_| view.has_job_queues) else {
+    let Some(name) = settings::dead_letter_topic(config) else {
         return Ok(None);
     };
     match view.queues.get(group.group_id()) {

@@ -33,8 +33,7 @@ use std::collections::{BTreeMap, BTreeSet};
 /// The observations on which the plans of one Cluster are based.
 #[derive(Default)]
 pub struct MirrorsView {
-    /// `None` if the brokers do not support mirrors.
-    pub mirrors: Option<Vec<Described>>,
+    pub mirrors: Vec<Described>,
     /// Each of [`secret_names`] from the Cluster's namespace, or the error of reading it.
     pub secrets: BTreeMap<String, Result<Secret, String>>,
     /// The principals whose ACLs belong to a User.
@@ -76,7 +75,7 @@ pub fn plan(mirror: &Mirror, cluster: ClusterState<'_, &MirrorsView>) -> MirrorP
         ClusterState::Unreachable(why) => Reason::ClusterUnreachable.because(why),
         ClusterState::Paused(why) => Reason::Paused.because(why),
         ClusterState::Up(view) => {
-            let described = view.mirrors.iter().flatten().find(|it| it.name == mirror.name_any());
+            let described = view.mirrors.iter().find(|it| it.name == mirror.name_any());
             let decided = match described {
                 _ if mirror.is_deleted() => Ok(plan.delete(mirror, described)),
                 Some(described) => plan.update(mirror, described, view),
@@ -126,11 +125,6 @@ impl MirrorPlan {
 
     fn create(&mut self, mirror: &Mirror, view: &MirrorsView) -> Result<Verdict, Verdict> {
         self.status.started = None;
-        if view.mirrors.is_none() {
-            let message =
-                "mirrors need ottla.metadata.version 5; see spec.image and spec.features of the Cluster";
-            return Err(Reason::Refused.because(message));
-        }
         if self.status.source_cluster_id.is_some() {
             let message =
                 "the mirror was deleted outside the operator; delete this resource, or apply it anew";

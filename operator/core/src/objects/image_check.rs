@@ -1,21 +1,16 @@
 //! The pod that asks an image for its feature levels. It mounts nothing, and no Service selects it.
 //!
-//! One container reports the levels as a JSON object in its termination message. Two releases predate that
-//! command, and a second container tells them apart.
+//! Its container reports the levels as a JSON object in its termination message.
 
 use super::{StatefulSetShape, meta, pod};
 use crate::cluster::Cluster;
 use crate::names;
-use crate::release::Chart;
 use k8s_openapi::api::core::v1::{Affinity, Container, Pod, PodSpec, ResourceRequirements};
 use k8s_openapi::apimachinery::pkg::api::resource::Quantity;
 use kube::ResourceExt;
 use std::collections::BTreeMap;
 
 const LEVELS_CONTAINER: &str = "levels";
-const ACLS_CONTAINER: &str = "acls";
-/// The exit code of a program that does not know its arguments.
-const USAGE_ERROR: i32 = 2;
 
 /// Builds the pod from the brokers' template, so that the same policies and pull secrets apply. With a `node`
 /// it bypasses the scheduler, because the brokers' anti-affinity may match its labels on every node.
@@ -28,21 +23,18 @@ pub fn image_check(cluster: &Cluster, shape: &StatefulSetShape, node: Option<Str
     let labels = metadata.labels.get_or_insert_default();
     labels.insert("app.kubernetes.io/component".to_owned(), "image-check".to_owned());
     let broker = spec.containers.first().cloned().unwrap_or_default();
-    let container = |name: &str, command: &[&str]| Container {
-        name: name.to_owned(),
+    let container = Container {
+        name: LEVELS_CONTAINER.to_owned(),
         image: broker.image.clone(),
         image_pull_policy: broker.image_pull_policy.clone(),
-        command: Some(command.iter().copied().map(str::to_owned).collect()),
+        command: Some(vec![names::OPERATOR_BINARY.to_owned(), "feature-levels".to_owned()]),
         resources: Some(small_resources()),
         security_context: broker.security_context.clone(),
         termination_message_policy: broker.termination_message_policy.clone(),
         ..Container::default()
     };
     let spec = PodSpec {
-        containers: vec![
-            container(LEVELS_CONTAINER, &[names::OPERATOR_BINARY, "feature-levels"]),
-            container(ACLS_CONTAINER, &[names::BINARY, "acl", "--help"]),
-        ],
+        containers: vec![container],
         init_containers: None,
         volumes: None,
         automount_service_account_token: Some(false),
@@ -68,18 +60,13 @@ pub(super) fn small_resources() -> ResourceRequirements {
     ResourceRequirements { requests: amounts("10m"), limits: amounts("200m"), claims: None }
 }
 
-/// The highest level of each feature that the pod's image supports, once its containers have reported.
+/// The highest level of each feature that the pod's image supports, once its container has reported.
 #[must_use]
 pub fn checked_levels(pod: &Pod) -> Option<BTreeMap<String, i32>> {
     let containers = pod.status.as_ref()?.container_statuses.as_ref()?;
-    let exit = |name| containers.iter().find(|it| it.name == name)?.state.as_ref()?.terminated.as_ref();
-    let report = exit(LEVELS_CONTAINER)?;
-    match (report.exit_code, exit(ACLS_CONTAINER)?.exit_code) {
-        (0, 0) => serde_json::from_str(report.message.as_ref()?).ok(),
-        (USAGE_ERROR, 0) => Chart::V0_3.image_levels(),
-        (USAGE_ERROR, USAGE_ERROR) => Chart::V0_2.image_levels(),
-        _ => None,
-    }
+    let status = containers.iter().find(|container| container.name == LEVELS_CONTAINER)?;
+    let exit = status.state.as_ref()?.terminated.as_ref().filter(|exit| exit.exit_code == 0)?;
+    serde_json::from_str(exit.message.as_ref()?).ok()
 }
 
 #[cfg(test)]
@@ -89,15 +76,14 @@ mod tests {
     use serde_json::json;
 
     #[test]
-    fn images_without_the_command_are_recognized_and_other_failures_prove_nothing() {
-        let level = |codes: [i32; 2], message: &str| {
-            let exit = |name, code| json!({"name": name, "state": {"terminated": {"exitCode": code, "message": message}}});
-            let containers = [exit("levels", codes[0]), exit("acls", codes[1])];
-            let pod = serde_json::from_value(json!({"status": {"containerStatuses": containers}})).unwrap();
+    fn only_a_successful_report_proves_a_level() {
+        let level = |code: i32, message: &str| {
+            let state = json!({"terminated": {"exitCode": code, "message": message}});
+            let status = json!({"containerStatuses": [{"name": "levels", "state": state}]});
+            let pod = serde_json::from_value(json!({"status": status})).unwrap();
             checked_levels(&pod).map(|levels| levels[METADATA_VERSION])
         };
-        assert_eq!(level([0, 0], r#"{"ottla.metadata.version": 7}"#), Some(7));
-        assert_eq!([level([2, 0], "usage"), level([2, 2], "usage")], [Some(3), Some(2)]);
-        assert_eq!([level([0, 0], "hello"), level([128, 128], ""), level([2, 137], "")], [None; 3]);
+        let report = r#"{"ottla.metadata.version": 9}"#;
+        assert_eq!([level(0, report), level(0, "hello"), level(2, report)], [Some(9), None, None]);
     }
 }

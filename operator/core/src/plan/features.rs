@@ -7,17 +7,16 @@ use super::{Operation, OperationKind, Plan, Step, WaitReason};
 use crate::cluster::{FeatureLevel, FeatureUpgrade, FeaturesStatus, ImageLevels};
 use crate::observed::{Observed, StatefulSetView};
 use crate::status::RefusalReason;
-use ottla_metadata::feature::{METADATA_VERSION, NETWORK_ACLS};
+use ottla_metadata::feature;
 
 /// The number of images in `status.features.images`.
 const KEPT_IMAGES: usize = 5;
 
-impl FeatureLevel {
-    /// True if raising this level as far as possible would bring the stored ACLs for networks into effect.
-    #[must_use]
-    pub fn can_enable_network_acls(&self) -> bool {
-        self.name == METADATA_VERSION && self.level < NETWORK_ACLS && NETWORK_ACLS <= self.supported
-    }
+/// The features among `levels` that are too low for the brokers of this release, as in `share.version: 3`.
+pub(super) fn outdated(levels: &[FeatureLevel]) -> Vec<String> {
+    let level_of =
+        |name: &str| levels.iter().find(|known| known.name == name).map_or(i32::MAX, |known| known.level);
+    feature::outdated(level_of).iter().map(|lowest| format!("{}: {}", lowest.name, lowest.level)).collect()
 }
 
 /// A StatefulSet, if all brokers run their current template with its image. Any one then speaks for the others.
@@ -64,11 +63,11 @@ pub(super) fn plan(observed: &Observed<'_>, plan: &mut Plan) {
     let (Some(request), Ok(view), Some(shape)) = (&spec.features, &observed.brokers, shape) else {
         return;
     };
-    // An admission webhook may rewrite the image of the StatefulSet, but leaves its hash.
-    let Some(set) = uniform_set(observed).filter(|set| set.image == shape.image || set.hash == shape.hash)
-    else {
-        return;
-    };
+    // The next image waits for the levels of an outdated cluster. Otherwise the levels wait for that image, which
+    // an admission webhook may rewrite in the StatefulSet, but not its hash.
+    let is_outdated = !outdated(&view.features).is_empty();
+    let is_due = |set: &&StatefulSetView| is_outdated || set.image == shape.image || set.hash == shape.hash;
+    let Some(set) = uniform_set(observed).filter(is_due) else { return };
     let unsupported = request.min_levels.iter().find_map(|(name, &wanted)| {
         let problem = match view.features.iter().find(|feature| feature.name == *name) {
             Some(feature) if feature.supported >= wanted => return None,
@@ -84,11 +83,10 @@ pub(super) fn plan(observed: &Observed<'_>, plan: &mut Plan) {
     }
     let raise = |feature: &FeatureLevel| {
         let named = request.min_levels.get(&feature.name).copied();
-        let changes_access = feature.can_enable_network_acls() && view.dormant_acls.is_some();
         let wanted = match request.upgrade {
-            FeatureUpgrade::Automatic if changes_access => named.unwrap_or(0).max(NETWORK_ACLS - 1),
-            FeatureUpgrade::Automatic => feature.supported,
-            FeatureUpgrade::Manual => named?,
+            // One of the outdated levels brings stored ACLs into effect, so the user must name it.
+            FeatureUpgrade::Automatic if !is_outdated => feature.supported,
+            _ => named?,
         };
         (wanted > feature.level).then(|| (feature.name.clone(), wanted))
     };

@@ -15,6 +15,16 @@ const RETRY_SECONDS: i64 = 300;
 pub(super) fn plan(observed: &Observed<'_>, plan: &mut Plan) {
     let shape = plan.shapes.get(&observed.cluster.spec.main_pool());
     let (Some(shape), Some(features)) = (shape, &plan.features) else { return };
+    let outdated = super::features::outdated(&features.levels).join(", ");
+    // Without a pod, the cluster is stopped, and its first controller raises the levels.
+    let rolls_image = !observed.pods.is_empty() && observed.sets.values().all(|set| set.image != shape.image);
+    if rolls_image && !outdated.is_empty() {
+        (plan.holds_pods, plan.holds_image) = (true, true);
+        return plan.refusals.push(RefusalReason::FeatureUnsupported.with(format!(
+            "the feature levels are too low for a rolling upgrade; set spec.features.minLevels to {{{outdated}}}, \
+             as docs/operate/upgrade.md describes"
+        )));
+    }
     let (image, is_needed) = (&shape.image, is_needed(observed, shape));
     let current = observed.image_check.as_ref().filter(|check| {
         let age = observed.now.duration_since(check.created_at).as_secs();

@@ -7,7 +7,6 @@ use crate::names;
 use crate::observed::Observed;
 use crate::status::RefusalReason;
 use kube::ResourceExt;
-use ottla_metadata::feature::{METADATA_VERSION, NETWORK_ACLS};
 use std::collections::BTreeMap;
 
 /// A fault of one listener.
@@ -50,7 +49,7 @@ pub(super) fn find(observed: &Observed<'_>, plan: &Plan) -> Vec<ListenerFault> {
         [
             certificate(observed, plan, client),
             trust_store(observed, client),
-            revocation_lists(observed, plan, client),
+            revocation_lists(observed, client),
             route(observed, client),
         ]
     });
@@ -98,21 +97,11 @@ fn trust_store(observed: &Observed<'_>, client: &ListenerAddresses) -> Option<Li
     Some(ListenerFault::new(client, None, Some(RefusalReason::InvalidCertificate), cause))
 }
 
-fn revocation_lists(
-    observed: &Observed<'_>,
-    plan: &Plan,
-    client: &ListenerAddresses,
-) -> Option<ListenerFault> {
+fn revocation_lists(observed: &Observed<'_>, client: &ListenerAddresses) -> Option<ListenerFault> {
     let authentication = &client.listener.authentication;
     let name = authentication.crl_secret_name.as_ref()?;
     let fault =
         |cause| Some(ListenerFault::new(client, None, Some(RefusalReason::InvalidCertificate), cause));
-    if keeps_image_without_lists(observed, plan) {
-        return fault(
-            "these brokers cannot check revocation lists; upgrade spec.image, or remove crlSecretName"
-                .to_owned(),
-        );
-    }
     let view = observed.certificates.as_ref()?;
     let secret = view.mounted.get(name).filter(|secret| !secret.revocation_lists.is_empty())?;
     let trusted = match &authentication.ca_secret_name {
@@ -120,18 +109,6 @@ fn revocation_lists(
         None => &view.of_brokers(observed.cluster)?.0.clients_ca_pem,
     };
     fault(format!("Secret {name}: {}; correct the Secret", secret.check_revocation_lists(trusted).err()?))
-}
-
-/// An older broker would not start with the setting, which arrived together with the level [`NETWORK_ACLS`].
-fn keeps_image_without_lists(observed: &Observed<'_>, plan: &Plan) -> bool {
-    let Some(features) = &plan.features else { return false };
-    let last_uniform = features.images.first().map(|known| &known.image);
-    let keeps_image = observed.cluster.spec.image.as_ref().is_none_or(|image| Some(image) == last_uniform);
-    keeps_image
-        && features
-            .levels
-            .iter()
-            .any(|known| known.name == METADATA_VERSION && known.supported < NETWORK_ACLS)
 }
 
 /// Checks the way from outside to the bootstrap Service and to each running broker.

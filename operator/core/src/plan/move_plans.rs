@@ -6,8 +6,6 @@
 use super::{Plan, Step};
 use crate::cluster::{Cluster, Rollout};
 use crate::observed::BrokersView;
-use crate::status::{Refusal, RefusalReason};
-use ottla_metadata::feature::{METADATA_VERSION, MOVE_PLANS};
 use ottla_metadata::placement;
 use ottla_types::balance::{Approval, BALANCE_PLAN, Purpose};
 use ottla_types::move_plan::{
@@ -26,7 +24,7 @@ pub(super) const BALANCE: MovePlan = MovePlan(BALANCE_PLAN);
 
 impl MovePlan {
     pub(super) fn find(self, view: &BrokersView) -> Option<&MovePlanStatus> {
-        view.move_plans.iter().flatten().find(|stored| stored.name == self.0)
+        view.move_plans.iter().find(|stored| stored.name == self.0)
     }
 
     pub(super) fn unfinished(self, view: &BrokersView) -> Option<&MovePlanStatus> {
@@ -91,12 +89,4 @@ pub(super) fn startable(view: &BrokersView, moves: Vec<placement::Move>) -> Vec<
         Some(PlannedMove { topic: partition.topic.clone(), partition: partition.partition, replicas })
     };
     moves.into_iter().filter_map(name).collect()
-}
-
-/// The refusal of a field that brokers without the executor cannot honour.
-pub(super) fn unsupported(field: &str) -> Refusal {
-    RefusalReason::FeatureUnsupported.with(format!(
-        "{field} requires {METADATA_VERSION} {MOVE_PLANS}; upgrade spec.image and set spec.features, or remove \
-         the field"
-    ))
 }

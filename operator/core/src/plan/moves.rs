@@ -3,7 +3,7 @@
 use super::move_plans::{self, BALANCE, DRAIN, MovePlan, REBALANCE, SPREAD};
 use super::scale_down::Verdict;
 use super::size::Size;
-use super::{Move, Operation, OperationKind, Plan, Step, WaitReason, racks, room, tiered_storage};
+use super::{Operation, OperationKind, Plan, Step, WaitReason, racks, room, tiered_storage};
 use crate::cluster::Role;
 use crate::observed::{BrokersView, Observed, PartitionView, TopicRulesView};
 use ottla_metadata::placement::{self, AllowedRacks, Availability, Broker, PlacementError};
@@ -14,10 +14,6 @@ use std::collections::BTreeSet;
 pub(super) fn plan(observed: &Observed<'_>, size: &Size, plan: &mut Plan) {
     let Ok(view) = &observed.brokers else { return };
     if size.is_hibernating {
-        return;
-    }
-    if view.move_plans.is_none() && observed.cluster.spec.rollout.move_bytes_per_second.is_some() {
-        plan.refusals.push(move_plans::unsupported("spec.rollout.moveBytesPerSecond"));
         return;
     }
     match size.review.verdict {
@@ -205,7 +201,7 @@ fn follow(
     true
 }
 
-/// Submits all moves to the executor. Without one, starts as many as `spec.rollout.maxMoves` allows.
+/// Submits all moves to the executor.
 fn start(
     observed: &Observed<'_>,
     view: &BrokersView,
@@ -214,28 +210,9 @@ fn start(
     moves: Vec<placement::Move>,
 ) -> Option<Step> {
     let rollout = &observed.cluster.spec.rollout;
-    if view.move_plans.is_some() {
-        let moves = move_plans::startable(view, moves);
-        let is_needed = !moves.is_empty() || name.unfinished(view).is_some();
-        return is_needed.then(|| name.submit(reason, moves, move_plans::limits(rollout, None, None)));
-    }
-    // Each reconciliation computes the moves again, and may choose other preferred leaders. Moves that only
-    // reorder replicas therefore start last and together, or they could take every turn forever.
-    let (reorders, transfers): (Vec<_>, Vec<_>) = moves.into_iter().partition(|it| only_reorders(view, it));
-    if transfers.is_empty() {
-        let moves = move_plans::startable(view, reorders);
-        return (view.moving() == 0 && !moves.is_empty()).then_some(Step::Move(moves));
-    }
-    let room = usize::try_from(rollout.max_moves).unwrap_or(1).saturating_sub(view.moving());
-    let moves: Vec<Move> = move_plans::startable(view, transfers).into_iter().take(room).collect();
-    (!moves.is_empty()).then_some(Step::Move(moves))
-}
-
-fn only_reorders(view: &BrokersView, planned: &placement::Move) -> bool {
-    view.partitions.get(planned.partition).is_some_and(|partition| {
-        partition.replicas.len() == planned.replicas.len()
-            && planned.replicas.iter().all(|id| partition.replicas.contains(&id.0))
-    })
+    let moves = move_plans::startable(view, moves);
+    let is_needed = !moves.is_empty() || name.unfinished(view).is_some();
+    is_needed.then(|| name.submit(reason, moves, move_plans::limits(rollout, None, None)))
 }
 
 /// Removes leaving replicas from partitions that have more replicas than `brokers`. These belong to internal

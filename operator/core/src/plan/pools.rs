@@ -3,12 +3,11 @@
 use super::scale_down::Verdict;
 use super::size::Size;
 use super::{Plan, Step, WaitReason, claims, racks};
-use crate::cluster::{PoolId, Role};
+use crate::cluster::PoolId;
 use crate::members::Member;
 use crate::objects::{self, StatefulSetShape};
 use crate::observed::Observed;
 use crate::validate::FieldError;
-use ottla_metadata::feature::{EXCLUSIVE_CONTROLLERS, METADATA_VERSION};
 use std::collections::BTreeMap;
 
 pub(super) fn shapes(
@@ -40,21 +39,7 @@ pub(super) fn check(observed: &Observed<'_>) -> Vec<FieldError> {
             set.name
         ),
     });
-    omitted.chain(unsupported_controllers(observed)).collect()
-}
-
-fn unsupported_controllers(observed: &Observed<'_>) -> Option<FieldError> {
-    let cluster = observed.cluster;
-    let pool = cluster.spec.pools.iter().find(|pool| pool.replicas > 0 && !pool.has_role(Role::Broker))?;
-    let levels = &cluster.status.as_ref()?.features.as_ref()?.levels;
-    let level = levels.iter().find(|feature| feature.name == METADATA_VERSION)?.level;
-    (level < EXCLUSIVE_CONTROLLERS).then(|| FieldError {
-        field: format!("spec.pools[{}].roles", pool.name),
-        reason: format!(
-            "dedicated controllers require {METADATA_VERSION} {EXCLUSIVE_CONTROLLERS}; set the pool's replicas to 0 \
-             until spec.image and spec.features have raised it"
-        ),
-    })
+    omitted.collect()
 }
 
 pub(super) fn delete_unlisted(observed: &Observed<'_>, plan: &mut Plan) {

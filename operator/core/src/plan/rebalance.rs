@@ -38,7 +38,7 @@ pub(super) fn status(observed: &Observed<'_>) -> Option<RebalanceStatus> {
 
 pub(super) fn balancer_status(observed: &Observed<'_>) -> Option<BalanceStatus> {
     let view = observed.brokers.as_ref().ok()?;
-    let unfinished = view.move_plans.iter().flatten().filter(|stored| !stored.state.is_finished());
+    let unfinished = view.move_plans.iter().filter(|stored| !stored.state.is_finished());
     Some(BalanceStatus::new(view.balance.as_ref()?, unfinished.count()))
 }
 
@@ -82,9 +82,6 @@ pub(super) fn plan(observed: &Observed<'_>, size: &Size, plan: &mut Plan) {
                 plan.steps.push(REBALANCE.alter(action));
             }
         }
-        None if view.move_plans.is_none() => {
-            return plan.refusals.push(move_plans::unsupported("spec.rebalance"));
-        }
         None if is_paused => {}
         None => {
             status.message = obstacle(observed, view, size, plan);
@@ -115,7 +112,7 @@ fn obstacle(observed: &Observed<'_>, view: &BrokersView, size: &Size, plan: &Pla
     let is_scaling =
         !size.leaving.is_empty() || plan.steps.iter().any(|it| matches!(it, Step::RecordSpreading(_)));
     // The controller's repair yields to other plans.
-    let mut others = view.move_plans.iter().flatten().filter(|stored| stored.name != REPAIR_PLAN);
+    let mut others = view.move_plans.iter().filter(|stored| stored.name != REPAIR_PLAN);
     let has_plans = others.any(|stored| !stored.state.is_finished());
     let cause = if let Some(operation) = &plan.operation {
         format!("the operation {} has ended", operation.kind.as_str())

@@ -60,7 +60,6 @@ pub(super) fn review(observed: &Observed<'_>, leaving: &[i32]) -> Review {
             return only(blocked(WaitReason::Placement, &cause));
         }
         Err(error) => Some(unknown(&error.to_string())),
-        Ok(_) if rules.stored.is_none() => Some(unknown("the brokers cannot report it; upgrade spec.image")),
         Ok(added) => describe(view, &added, leaving),
     };
     let verdict = match &loss {
@@ -151,8 +150,8 @@ fn layout(observed: &Observed<'_>, view: &BrokersView, rules: &TopicRulesView) -
         });
     }
     let topics = partitions.into_iter().map(|(name, partitions)| {
-        // The rules are read last, so a topic without any has been deleted, or the brokers are too old.
-        let stored = rules.stored.as_ref().and_then(|stored| stored.get(name));
+        // The rules are read last, so a topic without any has been deleted.
+        let stored = rules.stored.get(name);
         let min_insync_replicas = stored.map_or(1, |stored| stored.min_insync_replicas);
         let rules = TopicRules { min_insync_replicas, racks: rules.racks(name).to_vec(), is_weak: false };
         Topic { name: name.to_owned(), rules, is_hidden: false, partitions }

@@ -8,7 +8,6 @@ use crate::cluster::RestartUnit;
 use crate::config::PERMIT_SAME_RACK;
 use crate::observed::Observed;
 use crate::status::RefusalReason;
-use ottla_metadata::feature::{METADATA_VERSION, PLACEMENT};
 
 /// Adds the brokers' setting to the desired ones, or reports why zones cannot restart together.
 pub(super) fn plan(observed: &Observed<'_>, plan: &mut Plan) {
@@ -16,28 +15,12 @@ pub(super) fn plan(observed: &Observed<'_>, plan: &mut Plan) {
     if spec.rollout.restart_by != RestartUnit::Zone {
         return;
     }
-    let refusal = |reason: RefusalReason, need: &str| {
-        reason.with(format!(
-            "spec.rollout.restartBy: Zone needs {need}; until then, brokers restart one at a time"
-        ))
-    };
     if spec.rack.is_none() {
-        plan.refusals.push(refusal(RefusalReason::RackUnknown, "spec.rack"));
-        return;
+        let message =
+            "spec.rollout.restartBy: Zone needs spec.rack; until then, brokers restart one at a time";
+        return plan.refusals.push(RefusalReason::RackUnknown.with(message));
     }
-    // The setting came with this level, but does not need it to be raised.
-    let mut levels = plan.features.iter().flat_map(|features| &features.levels);
-    match levels.find(|feature| feature.name == METADATA_VERSION) {
-        Some(feature) if feature.supported >= PLACEMENT => {
-            plan.config.dynamic.insert(PERMIT_SAME_RACK.to_owned(), "true".to_owned());
-        }
-        Some(_) => {
-            let need = format!("a spec.image that supports {METADATA_VERSION} {PLACEMENT} on every broker");
-            plan.refusals.push(refusal(RefusalReason::FeatureUnsupported, &need));
-        }
-        // The brokers of a new cluster have not responded yet.
-        None => {}
-    }
+    plan.config.dynamic.insert(PERMIT_SAME_RACK.to_owned(), "true".to_owned());
 }
 
 /// The rack with which `broker` may restart, or `None` if it restarts alone.

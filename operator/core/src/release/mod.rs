@@ -14,7 +14,7 @@ mod tests;
 pub use definitions::Definitions;
 pub use readiness::Readiness;
 pub use retain::retain_omitted;
-pub use rollback::{Chart, Restore};
+pub use rollback::{Restore, is_outdated_chart, objections, restore};
 
 use serde_json::Value;
 

@@ -76,8 +76,8 @@ fn pools(spec: &mut Value, existing: &Value, status: &Value) {
     }
 }
 
-/// Retains the fields that protect records and capacity, which are all that chart 0.3 retains.
-pub(super) fn records(spec: &mut Value, existing: &Value) {
+/// Retains the fields that protect records and capacity.
+fn records(spec: &mut Value, existing: &Value) {
     for key in omitted_retention(spec, existing) {
         spec["config"][key] = existing["config"][key].clone();
     }

@@ -1,23 +1,9 @@
 //! Predicts the request that a chart's Job sends for one resource during a rollback, and judges its result.
 
 use super::{MANAGER, access, items, retain, text};
-use crate::cluster::{FeaturesStatus, ImageLevels};
+use crate::cluster::FeaturesStatus;
 use crate::quantity::is_larger;
-use ottla_metadata::feature::{METADATA_VERSION, SHARE_VERSION, TRANSACTION_VERSION};
 use serde_json::{Value, json};
-use std::collections::BTreeMap;
-
-/// The versions of the chart whose Jobs or images behave differently.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum Chart {
-    /// Up to 0.2, the Job applies the values verbatim.
-    V0_2,
-    /// The Job of 0.3 retains the omitted fields that protect records.
-    V0_3,
-    /// The Job of 0.4 behaves like the current one, but its image reads fewer formats.
-    V0_4,
-    Current,
-}
 
 /// The treatment of one resource of the revision's values.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -28,100 +14,59 @@ pub struct Restore {
     pub notes: Vec<String>,
 }
 
-impl Chart {
-    /// Reads the label `helm.sh/chart`, such as `ottla-0.3.0`.
-    #[must_use]
-    pub fn from_label(label: &str) -> Self {
-        let version = label.split('-').find(|part| part.contains('.')).unwrap_or_default();
-        match version.get(..4) {
-            Some("0.1." | "0.2.") => Self::V0_2,
-            Some("0.3.") => Self::V0_3,
-            Some("0.4.") => Self::V0_4,
-            _ => Self::Current,
-        }
-    }
+/// Whether the label `helm.sh/chart`, such as `ottla-0.3.0`, names a chart whose brokers cannot run at today's levels.
+#[must_use]
+pub fn is_outdated_chart(label: &str) -> bool {
+    let version = label.split('-').find(|part| part.contains('.')).unwrap_or_default();
+    matches!(version.get(..4), Some("0.1." | "0.2." | "0.3." | "0.4."))
+}
 
-    /// True if the chart's operator rolls out an image without checking it, and its Job judges no rollback.
-    #[must_use]
-    pub const fn lacks_checks(self) -> bool {
-        matches!(self, Self::V0_2 | Self::V0_3)
+/// Plans the rollback of `existing` to `resource`, for which the revision may have `remove: true`.
+///
+/// # Errors
+/// With the reason, if the rollback would bring back a deleted Cluster, User or Mirror.
+pub fn restore(mut resource: Value, is_removal: bool, existing: Option<&Value>) -> Result<Restore, String> {
+    let mut notes = Vec::new();
+    match existing {
+        Some(_) if is_removal => notes.push("a rollback does not delete it".to_owned()),
+        Some(existing) => {
+            notes = omissions(&resource["spec"], &existing["spec"]);
+            spell_out_defaults(&mut resource["spec"], existing);
+            retain::retain_omitted(&mut resource, existing);
+            notes.extend(keep_growth(&mut resource["spec"], existing));
+        }
+        None if !is_removal && !matches!(text(&resource["kind"]), "Topic" | "Group") => {
+            return Err("it was deleted, and creating it again could widen access".to_owned());
+        }
+        None => {}
     }
+    Ok(Restore { resource: (!is_removal).then_some(resource), notes })
+}
 
-    /// Plans the rollback of `existing` to `resource`, for which the revision may have `remove: true`.
-    ///
-    /// # Errors
-    /// With the reason, if the rollback would delete a resource or bring back a deleted Cluster, User or Mirror.
-    pub fn restore(
-        self,
-        mut resource: Value,
-        is_removal: bool,
-        existing: Option<&Value>,
-    ) -> Result<Restore, String> {
-        let mut notes = Vec::new();
-        match (existing, self) {
-            (Some(_), Self::V0_4 | Self::Current) if is_removal => {
-                notes.push("a rollback does not delete it".to_owned())
-            }
-            (Some(_), _) if is_removal => return Err("the revision would delete it".to_owned()),
-            (None, _) if !is_removal && !matches!(text(&resource["kind"]), "Topic" | "Group") => {
-                return Err("it was deleted, and creating it again could widen access".to_owned());
-            }
-            (None, _) | (_, Self::V0_2) => {}
-            (Some(existing), Self::V0_3) => retain::records(&mut resource["spec"], &existing["spec"]),
-            (Some(existing), Self::V0_4 | Self::Current) => {
-                notes = omissions(&resource["spec"], &existing["spec"]);
-                spell_out_defaults(&mut resource["spec"], existing);
-                retain::retain_omitted(&mut resource, existing);
-                notes.extend(keep_growth(&mut resource["spec"], existing));
-            }
-        }
-        Ok(Restore { resource: (!is_removal).then_some(resource), notes })
+/// The reasons why `existing` must not get `spec`.
+#[must_use]
+pub fn objections(kind: &str, existing: &Value, spec: &Value) -> Vec<String> {
+    let current = &existing["spec"];
+    let widened = access::widened(kind, current, spec).into_iter();
+    let mut all: Vec<String> =
+        widened.map(|field| format!("the revision's spec.{field} could widen access")).collect();
+    all.extend(unreadable_level(spec, &existing["status"]));
+    let omitted = retain::omitted_retention(spec, current).into_iter();
+    all.extend(omitted.map(|key| format!("removing {key} could delete records")));
+    if items(&spec["promote"]).iter().any(|entry| !items(&current["promote"]).contains(entry)) {
+        all.push("the revision's spec.promote would make topics writable".to_owned());
     }
+    if shrinks_volumes(spec, existing) && !is_storage_blocked(existing) {
+        all.push("spec.storage.size cannot shrink".to_owned());
+    }
+    all
+}
 
-    /// The reasons why `existing` must not get `spec` under the operator of this chart.
-    #[must_use]
-    pub fn objections(self, kind: &str, existing: &Value, spec: &Value) -> Vec<String> {
-        let current = &existing["spec"];
-        let widened = access::widened(kind, current, spec).into_iter();
-        let mut all: Vec<String> =
-            widened.map(|field| format!("the revision's spec.{field} could widen access")).collect();
-        all.extend(self.unreadable_level(spec, &existing["status"]));
-        let omitted = retain::omitted_retention(spec, current).into_iter();
-        all.extend(omitted.map(|key| format!("removing {key} could delete records")));
-        if items(&spec["promote"]).iter().any(|entry| !items(&current["promote"]).contains(entry)) {
-            all.push("the revision's spec.promote would make topics writable".to_owned());
-        }
-        let is_fixed = self == Self::V0_2;
-        if shrinks_volumes(spec, existing) && (is_fixed || !is_storage_blocked(existing)) {
-            all.push("spec.storage.size cannot shrink".to_owned());
-        }
-        if is_fixed && spec["storage"]["class"] != current["storage"]["class"] {
-            all.push("spec.storage.class cannot change".to_owned());
-        }
-        all
-    }
-
-    /// An image that the status does not list is taken to be as old as the chart.
-    fn unreadable_level(self, spec: &Value, status: &Value) -> Option<String> {
-        let features: FeaturesStatus = serde_json::from_value(status["features"].clone()).ok()?;
-        let image = text(spec.get("image").unwrap_or(&status["defaultImage"]));
-        match features.images.iter().find(|known| known.image == image) {
-            Some(known) => known.incompatibility(&features.levels),
-            None => ImageLevels::new(image, self.image_levels()?).incompatibility(&features.levels),
-        }
-    }
-
-    /// The highest feature levels of the chart's own image. Later images report theirs before a rollout.
-    /// A feature that is absent, such as `share.version`, has the level 0.
-    pub(crate) fn image_levels(self) -> Option<BTreeMap<String, i32>> {
-        let levels: &[(&str, i32)] = match self {
-            Self::V0_2 => &[(METADATA_VERSION, 2), (TRANSACTION_VERSION, 0)],
-            Self::V0_3 => &[(METADATA_VERSION, 3), (TRANSACTION_VERSION, 2)],
-            Self::V0_4 => &[(METADATA_VERSION, 5), (SHARE_VERSION, 2), (TRANSACTION_VERSION, 2)],
-            Self::Current => return None,
-        };
-        Some(levels.iter().map(|(name, level)| ((*name).to_owned(), *level)).collect())
-    }
+/// The revision's operator checks an image that the status does not list.
+fn unreadable_level(spec: &Value, status: &Value) -> Option<String> {
+    let features: FeaturesStatus = serde_json::from_value(status["features"].clone()).ok()?;
+    let image = text(spec.get("image").unwrap_or(&status["defaultImage"]));
+    features.images.iter().find(|known| known.image == image)?.incompatibility(&features.levels)
 }
 
 /// Notes on the retained fields that a user would expect a rollback to reset.

@@ -48,7 +48,7 @@ fn a_rollback_does_not_shrink_the_volumes_of_a_pool() {
         let pool = json!({"name": "a", "firstId": 100, "replicas": 3, "storage": {"size": size}});
         json!({"kind": "Cluster", "spec": cluster(json!({"pools": [pool]}))})
     };
-    let restore = Chart::Current.restore(with_size("1Gi"), false, Some(&with_size("2Gi"))).unwrap();
+    let restore = restore(with_size("1Gi"), false, Some(&with_size("2Gi"))).unwrap();
     assert_eq!(restore.resource.unwrap()["spec"]["pools"][0]["storage"]["size"], "2Gi");
 }
 
@@ -111,14 +111,13 @@ fn a_rollback_neither_grants_an_operation_nor_lifts_a_denial() {
 
 #[test]
 fn a_rollback_deletes_nothing_and_revives_only_topics_and_groups() {
-    let restore = |chart: Chart, kind, is_removal, existing| {
-        chart.restore(json!({"kind": kind}), is_removal, existing).ok().map(|plan| plan.resource.is_some())
+    let restores = |kind, is_removal, existing| {
+        restore(json!({"kind": kind}), is_removal, existing).ok().map(|plan| plan.resource.is_some())
     };
-    assert_eq!(restore(Chart::Current, "Cluster", true, Some(&Value::Null)), Some(false));
-    assert_eq!(restore(Chart::V0_3, "Cluster", true, Some(&Value::Null)), None);
-    assert_eq!(restore(Chart::Current, "User", false, None), None);
-    assert_eq!(restore(Chart::Current, "Topic", false, None), Some(true));
-    assert_eq!(restore(Chart::Current, "Group", false, None), Some(true));
+    assert_eq!(restores("Cluster", true, Some(&Value::Null)), Some(false));
+    assert_eq!(restores("User", false, None), None);
+    assert_eq!(restores("Topic", false, None), Some(true));
+    assert_eq!(restores("Group", false, None), Some(true));
 }
 
 #[test]
@@ -127,9 +126,9 @@ fn volumes_keep_their_size_unless_they_refused_it() {
     for (reason, size) in [("Ready", "2Gi"), ("StorageBlocked", "1Gi")] {
         let status = json!({"conditions": [{"reason": reason}]});
         let existing = json!({"spec": {"storage": {"size": "2Gi"}}, "status": status});
-        let restore = Chart::Current.restore(json!({"spec": small}), false, Some(&existing)).unwrap();
+        let restore = restore(json!({"spec": small}), false, Some(&existing)).unwrap();
         assert_eq!(restore.resource.unwrap()["spec"]["storage"]["size"], size);
-        assert_eq!(Chart::V0_2.objections("Cluster", &existing, &small), ["spec.storage.size cannot shrink"]);
+        assert_eq!(objections("Cluster", &existing, &small).is_empty(), reason == "StorageBlocked");
     }
 }
 
@@ -139,53 +138,15 @@ fn brokers_never_return_to_an_image_that_cannot_read_their_metadata() {
     let features =
         json!({"levels": [{"name": "ottla.metadata.version", "level": 3, "supported": 4}], "images": images});
     let existing = json!({"status": {"defaultImage": "old", "features": features}});
-    for (label, spec, count) in [
-        ("ottla-0.2.0", json!({"image": "new"}), 0),
-        ("ottla-0.2.0", json!({}), 1),
-        ("my-alias-0.2.0", json!({"image": "unknown"}), 1),
-        ("ottla-0.3.0", json!({"image": "unknown"}), 0),
-        ("ottla-0.20.0", json!({"image": "unknown"}), 0),
-        ("ottla-0.4.0", json!({"image": "old"}), 1),
-    ] {
-        assert_eq!(
-            Chart::from_label(label).objections("Cluster", &existing, &spec).len(),
-            count,
-            "{label} {spec}"
-        );
+    for (spec, count) in [(json!({"image": "new"}), 0), (json!({}), 1), (json!({"image": "unknown"}), 0)] {
+        assert_eq!(objections("Cluster", &existing, &spec).len(), count, "{spec}");
     }
 }
 
 #[test]
-fn level_6_rules_out_an_unknown_image_of_chart_0_4() {
-    let objections = |level: i32| {
-        let levels = json!([
-            {"name": "ottla.metadata.version", "level": level, "supported": 6},
-            {"name": "share.version", "level": 2, "supported": 2},
-        ]);
-        let existing = json!({"status": {"features": {"levels": levels}}});
-        Chart::from_label("ottla-0.4.0").objections("Cluster", &existing, &json!({"image": "old"})).concat()
-    };
-    assert_eq!(objections(5), "");
-    assert_eq!(objections(6), "old supports ottla.metadata.version up to 5, but the cluster is at 6");
-}
-
-#[test]
-fn job_queues_rule_out_an_unknown_image_of_chart_0_4() {
-    let levels = json!([{"name": "share.version", "level": 3, "supported": 3}]);
-    let existing = json!({"status": {"features": {"levels": levels}}});
-    let objections = Chart::V0_4.objections("Cluster", &existing, &json!({"image": "old"}));
-    assert_eq!(objections, ["old supports share.version up to 2, but the cluster is at 3"]);
-}
-
-#[test]
-fn share_groups_rule_out_the_images_that_lack_them() {
-    let objections = |level: i32| {
-        let levels = json!([{"name": "share.version", "level": level, "supported": 2}]);
-        let existing = json!({"status": {"features": {"levels": levels}}});
-        Chart::V0_3.objections("Cluster", &existing, &json!({"image": "old"})).concat()
-    };
-    assert_eq!(objections(0), "");
-    assert_eq!(objections(1), "old supports share.version up to 0, but the cluster is at 1");
+fn charts_before_0_5_are_outdated() {
+    let labels = ["ottla-0.2.0", "my-alias-0.4.1", "ottla-0.5.0", "ottla-0.20.0", "ottla-1.2.0"];
+    assert_eq!(labels.map(is_outdated_chart), [true, true, false, false, false]);
 }
 
 #[test]
@@ -214,7 +175,7 @@ fn fields_that_older_definitions_lack_count_unless_they_have_their_default() {
 #[test]
 fn a_rollback_may_remove_a_promotion_but_not_add_one() {
     let (with, without) = (json!({"promote": [{"topics": ["a"], "force": true}]}), json!({}));
-    let count = |from: &Value, to| Chart::Current.objections("Mirror", &json!({"spec": from}), to).len();
+    let count = |from: &Value, to| objections("Mirror", &json!({"spec": from}), to).len();
     assert_eq!([count(&with, &without), count(&with, &with), count(&without, &with)], [0, 0, 1]);
 }
 

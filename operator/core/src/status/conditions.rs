@@ -47,7 +47,7 @@ pub(super) fn update(
         ("Quiesced", quiesced(observed, plan)),
         ("Restored", tiered_storage::restored(observed.cluster)),
         ("CleanupPaused", cleanup_paused(observed)),
-        ("FeaturesHeldBack", plan.features.as_ref().and_then(|status| features::held_back(status, observed))),
+        ("FeaturesHeldBack", plan.features.as_ref().and_then(features::held_back)),
         ("RollbackPossible", plan.features.as_ref().and_then(|it| features::rollback(it, observed))),
     ] {
         match verdict {

@@ -36,9 +36,7 @@ pub(super) fn update(status: &mut ClusterStatus, observed: &Observed<'_>, plan: 
 fn zone_tolerant(observed: &Observed<'_>) -> Answer {
     match observed.brokers.as_ref().map(|view| &view.tolerance) {
         Err(error) | Ok(Some(Err(error))) => (None, "BrokersUnreachable", error.clone()),
-        Ok(None) => {
-            (None, "FeatureUnsupported", "the brokers cannot report this; upgrade spec.image".to_owned())
-        }
+        Ok(None) => (None, "BrokersUnreachable", "the brokers were not asked".to_owned()),
         Ok(Some(Ok(tolerance))) => of_answer(tolerance),
     }
 }

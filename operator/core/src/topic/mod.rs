@@ -129,7 +129,7 @@ pub enum ConfigPolicy {
 #[serde(rename_all = "camelCase")]
 pub struct Placement {
     /// Racks whose brokers may receive replicas, also in scaling and rebalancing. A change moves no replica by
-    /// itself. From `ottla.metadata.version` 6, the racks are stored in the setting `ottla.placement.racks`.
+    /// itself. The racks are stored in the setting `ottla.placement.racks`.
     #[schemars(length(min = 1, max = 50))]
     pub racks: Vec<String>,
 }

@@ -84,8 +84,6 @@ pub enum Action {
         partitions: i32,
         /// `None` selects the cluster's `default.replication.factor`.
         replication_factor: Option<i32>,
-        /// The replicas of each partition. This is empty unless the controller cannot keep `spec.placement`.
-        assignments: Vec<Vec<i32>>,
         config: Properties,
     },
     CreatePartitions {
@@ -114,7 +112,7 @@ pub enum Action {
 #[must_use]
 pub fn plan(observed: &ObservedTopics<'_>) -> Vec<TopicPlan> {
     let up = if let ClusterState::Up(view) = observed.cluster { Some(view) } else { None };
-    let mut executor = up.and_then(|view| moves::Executor::new(view, observed.resources));
+    let mut executor = up.map(|view| moves::Executor::new(view, observed.resources));
     let teams = up.map(|view| view.teams).unwrap_or_default();
     let owners = owners(observed.resources, teams);
     let retained = retained(observed.resources, teams);

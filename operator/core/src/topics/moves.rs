@@ -33,9 +33,8 @@ fn reason(topic: &Topic) -> String {
 }
 
 impl<'a> Executor<'a> {
-    /// Returns `None` if the brokers or their level lack the executor.
-    pub(super) fn new(view: TopicsView<'a>, resources: &[&Topic]) -> Option<Self> {
-        let stored = view.brokers.move_plans.as_ref()?.iter().filter(|it| !it.state.is_finished());
+    pub(super) fn new(view: TopicsView<'a>, resources: &[&Topic]) -> Self {
+        let stored = view.brokers.move_plans.iter().filter(|it| !it.state.is_finished());
         let unfinished: BTreeMap<_, _> = stored.map(|it| (it.name.as_str(), it)).collect();
         let mut by_namespace = BTreeMap::new();
         for topic in resources {
@@ -43,7 +42,7 @@ impl<'a> Executor<'a> {
                 *by_namespace.entry(topic.metadata.namespace.clone()).or_default() += 1;
             }
         }
-        Some(Self { view, room: MAX_TOPIC_PLANS.saturating_sub(unfinished.len()), unfinished, by_namespace })
+        Self { view, room: MAX_TOPIC_PLANS.saturating_sub(unfinished.len()), unfinished, by_namespace }
     }
 
     /// Replaces [`Action::Move`] with the requests that bring the topic's stored plan in line with its spec.

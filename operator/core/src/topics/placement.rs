@@ -1,7 +1,6 @@
 //! Translates `spec.placement` into the brokers that may receive replicas, and into the topic's setting.
 //!
-//! From [`PLACEMENT`] on, the racks are stored in the topic, where the controller and the CLI find them. Below
-//! that level, only the operator knows them.
+//! The racks are stored in the topic, where the controller and the CLI find them.
 
 use super::owners;
 use crate::config::Properties;
@@ -10,7 +9,6 @@ use crate::observed::BrokersView;
 use crate::plan::placement_brokers;
 use crate::teams::Team;
 use crate::topic::{AdoptionPolicy, Topic};
-use ottla_metadata::feature::{METADATA_VERSION, PLACEMENT};
 use ottla_metadata::placement::Broker;
 use ottla_types::settings::PLACEMENT_RACKS;
 use std::collections::BTreeMap;
@@ -51,12 +49,10 @@ pub(super) fn is_recorded(topic: &Topic) -> bool {
     topic.status.as_ref().is_some_and(|status| status.config_keys.iter().any(|key| key == PLACEMENT_RACKS))
 }
 
-/// `spec.config`, and the setting for `spec.placement` if the brokers can store it.
-pub(super) fn wanted_config(topic: &Topic, brokers: &BrokersView) -> Properties {
-    let has_level = brokers.features.iter().any(|it| it.name == METADATA_VERSION && it.level >= PLACEMENT);
+/// `spec.config`, and the setting for `spec.placement`.
+pub(super) fn wanted_config(topic: &Topic) -> Properties {
     let mut config = topic.spec.config.clone();
-    // A level is never lowered, so a broker that lags behind must not cause the setting to be deleted.
-    if let Some(placement) = topic.spec.placement.as_ref().filter(|_| has_level || is_recorded(topic)) {
+    if let Some(placement) = &topic.spec.placement {
         config.insert(PLACEMENT_RACKS.to_owned(), placement.racks.join(","));
     }
     config

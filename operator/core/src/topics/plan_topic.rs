@@ -172,20 +172,14 @@ fn delete(view: &TopicView<'_>, cluster: ClusterState<'_>) -> Decision {
 
 fn create(view: &TopicView<'_>, brokers: &BrokersView, mut actions: Vec<Action>) -> Decision {
     let spec = &view.topic.spec;
-    let config = racks::wanted_config(view.topic, brokers);
-    let mut replication_factor = spec.replication_factor;
-    let mut assignments = Vec::new();
+    let config = racks::wanted_config(view.topic);
+    let replication_factor = spec.replication_factor;
     if spec.placement.is_some() {
-        // The controller's default follows the brokers in these racks, but only if it knows the racks.
+        // The controller places the partitions, and its default follows the brokers in these racks.
         let in_racks = allowed(brokers, view.topic, None).len();
         let factor = replication_factor.unwrap_or(in_racks.clamp(1, SAFE_FACTOR) as i32);
-        match place(view, brokers, spec.partitions, usize::try_from(factor).unwrap_or(1)) {
-            Ok(placed) if racks::needs_assignments(view.topic, Some(&config)) => {
-                (replication_factor, assignments) = (Some(factor), placed);
-            }
-            // The controller repairs what an outage displaces only if it has placed the partitions itself.
-            Ok(_) => {}
-            Err(message) => return view.decide(vec![], Reason::NoPlacement, message),
+        if let Err(message) = place(view, brokers, spec.partitions, usize::try_from(factor).unwrap_or(1)) {
+            return view.decide(vec![], Reason::NoPlacement, message);
         }
     }
     let is_recorded = view.topic.status.as_ref().is_some_and(|status| status.creating);
@@ -193,7 +187,7 @@ fn create(view: &TopicView<'_>, brokers: &BrokersView, mut actions: Vec<Action>)
         actions.push(Action::RecordCreating);
     }
     let config_keys = config.keys().cloned().collect();
-    actions.push(Action::Create { partitions: spec.partitions, replication_factor, assignments, config });
+    actions.push(Action::Create { partitions: spec.partitions, replication_factor, config });
     let (actions, mut status) = view.decide(actions, Reason::Creating, "the topic is being created");
     status.config_keys = config_keys;
     (actions, status)
@@ -237,7 +231,7 @@ fn update(
             format!("cannot reduce {count} partitions to {}; raise spec.partitions", spec.partitions);
         problem = Some((Reason::PartitionsCannotShrink, message));
     }
-    let wanted = racks::wanted_config(view.topic, brokers);
+    let wanted = racks::wanted_config(view.topic);
     actions.extend(config.and_then(|current| alter(view, &wanted, current)));
     match replicate(view, brokers, config) {
         Ok(moves) if moves.is_empty() => {}

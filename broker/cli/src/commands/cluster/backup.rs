@@ -29,14 +29,9 @@ pub(super) async fn run(args: BackupArgs) -> anyhow::Result<()> {
     let (is_stdout, file) = (args.file == Path::new("-"), args.file.display());
     ensure!(!is_stdout || !io::stdout().is_terminal(), "a backup is binary; redirect stdout to a file");
     ensure!(!is_stdout || !args.output.is_json(), "stdout cannot take both the backup and JSON");
-    let mut backup =
+    let backup =
         Admin::new(args.connect.connect().await?).backup_metadata_with(args.with_mirror_credentials).await?;
     let image = ottla_metadata::recovery::decode_backup(&backup)?;
-    // A broker of 0.4.0 always sends the logins.
-    let without_logins = image.without_mirror_secrets(ottla_client::mirror::holds_secret);
-    if !args.with_mirror_credentials && without_logins.mirrors() != image.mirrors() {
-        backup = ottla_metadata::recovery::encode_backup(&without_logins).into();
-    }
     if is_stdout {
         // A closed pipe must not count as success here.
         let written = io::stdout().write_all(&backup).and_then(|()| io::stdout().flush());

@@ -42,7 +42,7 @@ pub(super) async fn run(args: BalanceDirsArgs) -> anyhow::Result<()> {
         );
         // Kafka's API also lists the directories that are offline, or reserved for the metadata log.
         let usable = admin.broker_report(broker).await?.directory_replicas;
-        ensure!(!usable.is_empty(), "broker {broker} runs an older version, or has no log directory online");
+        ensure!(!usable.is_empty(), "broker {broker} has no log directory online");
         let online: Vec<&LogDir> =
             dirs.iter().filter(|dir| usable.iter().any(|(path, _)| *path == dir.path)).collect();
         let moves = plan(&online);

@@ -1,18 +1,14 @@
 //! Executes the moves that a command has planned.
 //!
-//! The controller runs them as a move plan, which continues if the command is interrupted. Below metadata
-//! version 4, the command starts the reassignments itself.
+//! The controller runs them as a move plan, which continues if the command is interrupted.
 
 use super::placement::{Placement, replicas};
 use super::plans;
-use super::throttle::{self, Throttle};
 use crate::output::note;
-use crate::progress::Progress;
 use anyhow::bail;
-use ottla_client::{Admin, MoveLimits, NewMovePlan};
+use ottla_client::{Admin, NewMovePlan};
 use ottla_metadata::diagnostics::Examples;
 use ottla_metadata::placement::Move;
-use ottla_types::move_plan::DEFAULT_MAX_MOVES;
 use ottla_types::{BrokerId, ErrorCode, TopicPartition};
 use std::collections::BTreeMap;
 use std::time::{Duration, Instant};
@@ -28,9 +24,7 @@ pub(super) async fn execute(
     moves: Vec<Move>,
     mut plan: NewMovePlan,
 ) -> anyhow::Result<()> {
-    let Some(known) = admin.move_plans().await? else {
-        return execute_directly(admin, current, moves, plan.limits).await;
-    };
+    let known = admin.move_plans().await?;
     if moves.is_empty() && known.iter().all(|known| known.name != plan.name || known.state.is_finished()) {
         return Ok(());
     }
@@ -50,71 +44,6 @@ pub(super) async fn execute(
 
 fn targets(current: &Placement, moves: &[Move]) -> BTreeMap<TopicPartition, Vec<BrokerId>> {
     moves.iter().map(|to| (current.partitions[to.partition].clone(), to.replicas.clone())).collect()
-}
-
-/// Does the controller's work on a cluster without move plans.
-async fn execute_directly(
-    admin: &Admin,
-    current: &Placement,
-    moves: Vec<Move>,
-    limits: MoveLimits,
-) -> anyhow::Result<()> {
-    // The moves of an interrupted command are awaited too, so that a rerun removes their throttles.
-    let in_flight = (0..current.partitions.len()).filter(|index| !current.removing[*index].is_empty());
-    let mut all: BTreeMap<usize, Move> = in_flight
-        .map(|partition| (partition, Move { partition, replicas: current.replicas[partition].clone() }))
-        .collect();
-    all.extend(moves.into_iter().map(|to| (to.partition, to)));
-    let moves: Vec<Move> = all.into_values().collect();
-    if moves.is_empty() {
-        return Ok(());
-    }
-    let topics = moves.iter().map(|to| current.partitions[to.partition].topic.clone()).collect();
-    if let Some(rate) = limits.bytes_per_second {
-        Throttle::of(&moves, &current.partitions, &current.replicas).set(admin, rate).await?;
-    }
-    reassign(admin, current, moves, limits.max_moves.unwrap_or(DEFAULT_MAX_MOVES) as usize).await?;
-    if limits.bytes_per_second.is_some() { throttle::clear(admin, &topics).await } else { Ok(()) }
-}
-
-/// Runs up to `parallel` reassignments at a time, then elects the preferred leaders.
-async fn reassign(
-    admin: &Admin,
-    current: &Placement,
-    moves: Vec<Move>,
-    parallel: usize,
-) -> anyhow::Result<()> {
-    let (total, targets) = (moves.len(), targets(current, &moves));
-    let mut waiting = moves.into_iter();
-    let mut progress = Progress::new(false);
-    loop {
-        let in_flight = admin.reassignments().await?;
-        let ours = in_flight.iter().filter(|moving| targets.contains_key(&moving.partition)).count();
-        let next: Vec<_> = waiting
-            .by_ref()
-            .take(parallel.saturating_sub(ours))
-            .map(|to| {
-                let ids = to.replicas.iter().map(|id| id.0).collect();
-                (current.partitions[to.partition].clone(), Some(ids))
-            })
-            .collect();
-        let started = next.len();
-        if started + ours == 0 {
-            break;
-        }
-        if started > 0 {
-            for (at, result) in admin.reassign(&next).await? {
-                result.map_err(|error| anyhow::anyhow!("{at}: {error}"))?;
-            }
-        }
-        let done = total.saturating_sub(waiting.len() + ours + started);
-        progress.show(|| format!("{done} of {total} partitions moved"));
-        tokio::time::sleep(POLL_INTERVAL).await;
-    }
-    await_metadata(admin, &targets).await?;
-    let moved: Vec<TopicPartition> = targets.into_keys().collect();
-    elect(admin, Some(&moved), false).await?;
-    Ok(())
 }
 
 /// Waits until the brokers' metadata shows the target replicas.

@@ -4,7 +4,6 @@ use crate::args::{ConnectArgs, OutputArgs, key_value};
 use crate::output::{self, Table};
 use clap::Args;
 use ottla_client::Admin;
-use ottla_metadata::feature::{METADATA_VERSION, NETWORK_ACLS};
 use serde_json::json;
 
 #[derive(Debug, Args)]
@@ -31,29 +30,11 @@ fn level(text: &str) -> Result<(String, i16), String> {
 
 pub(super) async fn run(args: FeaturesArgs) -> anyhow::Result<()> {
     if args.set.is_empty() {
-        let admin = args.connect.admin().await?;
-        list(&admin, &args.output).await?;
-        list_dormant_acls(&admin).await;
-        return Ok(());
+        return list(&args.connect.admin().await?, &args.output).await;
     }
     let admin = Admin::confirmed(args.connect.connect().await?).await?;
-    list_dormant_acls(&admin).await;
     admin.update_features(&args.set, args.downgrade).await?;
     Ok(args.set.iter().try_for_each(|(name, level)| output::line(&format!("{name}: level {level}")))?)
-}
-
-async fn list_dormant_acls(admin: &Admin) {
-    let level = format!("{METADATA_VERSION} {NETWORK_ACLS}");
-    match ottla_admin::access::dormant_acls(admin).await {
-        Ok(acls) => {
-            for acl in acls {
-                output::message(&format!("note: this ACL for a network takes effect at {level}: {acl}"));
-            }
-        }
-        Err(error) => {
-            output::message(&format!("note: the ACLs that take effect at {level} are unknown: {error}"))
-        }
-    }
 }
 
 async fn list(admin: &Admin, args: &OutputArgs) -> anyhow::Result<()> {

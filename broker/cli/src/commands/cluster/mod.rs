@@ -10,7 +10,6 @@ pub(crate) mod moves;
 mod placement;
 mod plans;
 mod proposals;
-mod throttle;
 mod tier;
 
 use crate::args::{ConnectArgs, OutputArgs};

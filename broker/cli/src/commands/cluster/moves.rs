@@ -5,7 +5,6 @@
 use super::execution::{METADATA_TIMEOUT, POLL_INTERVAL, elect, execute};
 use super::placement::{Placement, replicas};
 use super::plans;
-use super::throttle;
 use crate::args::{ConnectArgs, OutputArgs};
 use crate::output::{self, Table, note};
 use anyhow::{Context, bail};
@@ -31,8 +30,8 @@ pub(super) struct MoveArgs {
     /// Maximum number of concurrent partition reassignments.
     #[arg(long, default_value_t = DEFAULT_MAX_MOVES, value_name = "N", value_parser = clap::value_parser!(u32).range(1..))]
     parallel: u32,
-    /// Limit each broker's copying to this many bytes per second. The default is 10 MiB/s, or unlimited below
-    /// ottla.metadata.version 4. `ottla cluster plans` changes it while the plan runs.
+    /// Limit each broker's copying to this many bytes per second. The default is 10 MiB/s.
+    /// `ottla cluster plans` changes it while the plan runs.
     #[arg(long, value_name = "BYTES", value_parser = clap::value_parser!(u64).range(1..))]
     throttle: Option<u64>,
     #[command(flatten)]
@@ -234,7 +233,7 @@ async fn unfinished_plans(admin: &Admin) -> anyhow::Result<Vec<MovePlanStatus>> 
     if admin.describe_features().await?.iter().all(|feature| feature.name != METADATA_VERSION) {
         return Ok(Vec::new());
     }
-    Ok(admin.move_plans().await?.into_iter().flatten().filter(|plan| !plan.state.is_finished()).collect())
+    Ok(admin.move_plans().await?.into_iter().filter(|plan| !plan.state.is_finished()).collect())
 }
 
 async fn cancel_all(admin: &Admin, moving: &[Reassignment]) -> anyhow::Result<()> {
@@ -247,10 +246,6 @@ async fn cancel_all(admin: &Admin, moving: &[Reassignment]) -> anyhow::Result<()
         if let Some(error) = result.err().filter(|error| error.code != ErrorCode::NoReassignmentInProgress) {
             bail!("{at}: {error}");
         }
-    }
-    // Plans write no throttle settings, so any that exist beside them are the administrator's.
-    if plans.is_empty() {
-        throttle::clear(admin, &moving.iter().map(|moving| moving.partition.topic.clone()).collect()).await?;
     }
     Ok(output::line(&format!("{} cancelled", output::count(moving.len(), "move")))?)
 }

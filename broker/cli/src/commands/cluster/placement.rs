@@ -32,7 +32,7 @@ impl Placement {
             },
             ..Broker::new(BrokerId(broker.id), broker.rack)
         });
-        let rules = admin.topic_rules().await?.unwrap_or_default();
+        let rules = admin.topic_rules().await?;
         let mut current = Self { brokers: brokers.collect(), rules, ..Self::default() };
         // Metadata lists the old and the new replicas of a moving partition together. If a move ends just before
         // the reassignments are listed, or starts just after, the shorter of the two lists is the true one.

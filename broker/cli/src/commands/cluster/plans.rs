@@ -15,7 +15,6 @@ use std::time::{Duration, Instant};
 
 /// How long a waiting command tolerates a cluster without a controller.
 const OUTAGE_TIMEOUT: Duration = Duration::from_secs(60);
-const UNSUPPORTED: &str = "move plans require ottla.metadata.version 4; see `ottla cluster features`";
 
 #[derive(Debug, Args)]
 pub(super) struct PlansArgs {
@@ -61,7 +60,7 @@ impl PlansArgs {
 
 pub(super) async fn run(args: PlansArgs) -> anyhow::Result<()> {
     let admin = args.connect.admin_with_quorum().await?;
-    let mut plans = admin.move_plans().await?.context(UNSUPPORTED)?;
+    let mut plans = admin.move_plans().await?;
     if let Some(name) = &args.name {
         plans.retain(|plan| plan.name == *name);
         if plans.is_empty() {
@@ -169,7 +168,7 @@ async fn poll(admin: &Admin) -> anyhow::Result<Vec<MovePlanStatus>> {
         tokio::time::sleep(POLL_INTERVAL).await;
         match admin.move_plans().await {
             Err(error) if error.is_retriable() && Instant::now() < deadline => {}
-            result => return result?.context(UNSUPPORTED),
+            result => return Ok(result?),
         }
     }
 }

@@ -2,11 +2,10 @@
 
 use super::config;
 use super::target::{Selection, Target, abbreviate};
-use crate::output::{self, note};
+use crate::output::{self};
 use anyhow::ensure;
 use clap::Args;
 use ottla_client::mirror::{Altered, ExistingTopics, MirrorAction, Properties};
-use ottla_metadata::feature::{HANDOVERS, METADATA_VERSION};
 use serde_json::json;
 use std::path::PathBuf;
 
@@ -60,32 +59,12 @@ pub(super) async fn start(StartArgs { truncate, discard, selection }: StartArgs)
     let (target, action) =
         (&selection.target, MirrorAction::Start { topics: selection.patterns(), existing });
     let altered = target.alter(action, discard).await?;
-    if existing != ExistingTopics::Keep
-        && let Err(error) = abort_for_old_brokers(target, &altered.topics).await
-    {
-        note!("warning: cannot check for open transactions in these topics: {error}");
-    }
     print(target, &altered, if altered.topics.is_empty() { "started no topic" } else { "started" })?;
     ensure!(
         existing == ExistingTopics::Keep || altered.left_out.is_empty(),
         "not started: {}",
         abbreviate(&altered.left_out)
     );
-    Ok(())
-}
-
-/// A broker of 0.4.0 leaves the open transactions of a failback to its caller.
-async fn abort_for_old_brokers(target: &Target, topics: &[String]) -> anyhow::Result<()> {
-    let admin = target.admin().await?;
-    let features = admin.describe_features().await?;
-    if features
-        .iter()
-        .any(|feature| feature.name == METADATA_VERSION && i32::from(feature.finalized) < HANDOVERS)
-    {
-        for id in admin.abort_transactions_in(topics).await? {
-            note!("warning: aborted the open transaction {id:?}");
-        }
-    }
     Ok(())
 }
 

@@ -7,7 +7,6 @@ mod copy_back;
 mod describe;
 mod dry_run;
 mod offsets;
-mod old_switch;
 mod promote;
 mod stop;
 mod target;

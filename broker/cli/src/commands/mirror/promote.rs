@@ -1,9 +1,8 @@
 //! `ottla mirror promote` submits a move or a switch, and makes the changes at the source that the brokers ask for.
 
 use super::config::{self, SourceArgs};
-use super::old_switch::Reversal;
-use super::target::{Selection, abbreviate, required, topic_names};
-use super::{alter, verify, wait};
+use super::target::{Selection, abbreviate, required};
+use super::{alter, wait};
 use crate::output::note;
 use crate::time;
 use anyhow::{Context, bail, ensure};
@@ -95,21 +94,7 @@ pub(super) async fn run(args: PromoteArgs) -> anyhow::Result<()> {
         shown: Altered::default(),
         performed: Vec::new(),
     };
-    let has_old_brokers =
-        fence_source && !args.cancel && !caller.admin.knows_handovers(caller.request.intent).await?;
-    let outcome = if args.reverse && has_old_brokers {
-        caller.switch_old_brokers().await
-    } else {
-        caller.follow().await
-    };
-    if has_old_brokers && outcome.is_ok() {
-        match caller.not_mirrored().await {
-            Ok(names) if names.is_empty() => {}
-            Ok(names) => note!("warning: not mirrored, and so not promoted: {}", abbreviate(&names)),
-            Err(error) => note!("warning: cannot check for topics that only the source has: {error}"),
-        }
-    }
-    match outcome {
+    match caller.follow().await {
         Ok(done) => alter::print(target, &caller.shown, done),
         Err(error) if caller.request.fenced.is_empty() => Err(error),
         Err(error) => Err(error.context(STILL_FENCED)),
@@ -153,31 +138,6 @@ impl Caller<'_> {
                 }
             }
         }
-    }
-
-    async fn not_mirrored(&self) -> anyhow::Result<Vec<String>> {
-        let source = self.source.as_ref().context("there is no connection to the source")?;
-        let selection = &self.args.selection;
-        verify::not_mirrored(source, &selection.status(&self.admin).await?, selection).await
-    }
-
-    async fn switch_old_brokers(&mut self) -> anyhow::Result<&'static str> {
-        let admin = self.admin.clone();
-        let source = self.source.clone().context("a switch needs the source")?;
-        let connect = &self.args.selection.target.connect;
-        let file = self.args.reverse_config.as_deref();
-        let mut reversal = Reversal::prepare(&admin, &source, &self.status, connect, file).await?;
-        // The topics that the source copies back are read-only there, however they have stopped here.
-        let mut switched = topic_names(&self.status);
-        switched.retain(|topic| !reversal.pending.contains(topic));
-        self.request.fenced.extend(switched.clone());
-        self.request.accept_stopped = true;
-        self.request.intent = Some(Intent::Move);
-        let done = self.follow().await?;
-        reversal.pending =
-            self.shown.topics.iter().filter(|topic| !switched.contains(topic)).cloned().collect();
-        reversal.finish(&self.status.name, self.request.topics.clone()).await?;
-        Ok(done)
     }
 
     async fn perform(&mut self, task: SourceTask) -> anyhow::Result<()> {

@@ -77,7 +77,7 @@ pub(super) async fn run(VerifyArgs { source, selection }: VerifyArgs) -> anyhow:
 }
 
 /// The selected topics and partitions that only the source has.
-pub(super) async fn not_mirrored(
+async fn not_mirrored(
     source: &Source,
     status: &MirrorStatus,
     selection: &Selection,

@@ -30,7 +30,6 @@ pub(super) async fn run(args: AlterArgs) -> anyhow::Result<()> {
         bail!(Usage("nothing to change; see `ottla queue alter --help`"));
     }
     let queue = Queue::existing(args.target).await?;
-    queue.require_feature().await?;
     let plan = Plan::new(&queue.admin, &changes, &args.options).await?;
     plan.execute(&queue, changes.clone()).await?;
     plan.print_topics()?;
@@ -58,7 +57,6 @@ fn note_former_topics(queue: &Queue, topics: &[String]) {
 
 pub(super) async fn set_paused(target: Target, is_paused: bool) -> anyhow::Result<()> {
     let queue = Queue::existing(target).await?;
-    queue.require_feature().await?;
     queue.set([(PAUSED.to_owned(), is_paused.to_string())].into()).await?;
     let outcome = if is_paused { "paused" } else { "resumed" };
     Ok(output::line(&format!("queue {}: {outcome}", queue.name))?)

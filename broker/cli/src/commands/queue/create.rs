@@ -31,7 +31,6 @@ pub(super) struct CreateArgs {
 
 pub(super) async fn run(args: CreateArgs) -> anyhow::Result<()> {
     let queue = Queue::read(args.target).await?;
-    queue.require_feature().await?;
     let changes = if queue.is_declared() {
         note_differences(&queue, &args.options.settings());
         Settings::new()

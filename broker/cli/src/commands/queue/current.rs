@@ -4,7 +4,6 @@ use super::Target;
 use crate::commands::group::share::require_share_group;
 use anyhow::ensure;
 use ottla_client::{Admin, AlterOp, ClientError, ConfigEntry, ConfigResource, GroupDescription};
-use ottla_metadata::feature::{JOB_QUEUES, SHARE_VERSION};
 use ottla_types::ErrorCode;
 use ottla_types::share::{DEAD_LETTER_TOPIC, JOB_RULES, TOPICS, topic_names};
 use std::collections::{BTreeMap, BTreeSet};
@@ -56,18 +55,6 @@ impl Queue {
 
     pub(super) fn is_declared(&self) -> bool {
         !topics_of(&self.settings).is_empty()
-    }
-
-    pub(super) async fn require_feature(&self) -> anyhow::Result<()> {
-        let features = self.admin.describe_features().await?;
-        let feature = features.iter().find(|feature| feature.name == SHARE_VERSION);
-        let level = feature.map_or(0, |feature| i32::from(feature.finalized));
-        ensure!(
-            level >= JOB_QUEUES,
-            "queues need Ottla's {SHARE_VERSION} {JOB_QUEUES}, and this cluster has {level}; once all brokers are \
-             upgraded, run `ottla cluster features --set {SHARE_VERSION}={JOB_QUEUES}`"
-        );
-        Ok(())
     }
 
     pub(super) async fn validate(&self, settings: Settings) -> Result<(), ClientError> {

@@ -8,7 +8,6 @@ mod topics;
 use super::{MirrorConfig, Patterns, Source, SourceMetadata};
 use crate::{Admin, ClientError};
 use ottla_protocol::ApiKey;
-use ottla_types::mirror::FEATURE_LEVEL;
 use std::collections::BTreeMap;
 
 /// Kafka does not report its release, but its highest Fetch version narrows it down.
@@ -112,21 +111,8 @@ async fn feature_level(admin: &Admin) -> Result<Option<i16>, ClientError> {
 
 impl Check<'_> {
     async fn versions(&mut self) -> Result<(), ClientError> {
-        match feature_level(self.here).await? {
-            Some(FEATURE_LEVEL) => {
-                let message =
-                    "at ottla.metadata.version 5, a promotion leaves a transaction marker in each partition";
-                self.report.add(Level::Warning, format!("{message}; see `ottla cluster features`"));
-            }
-            Some(FEATURE_LEVEL..) => {}
-            Some(level) => {
-                let message =
-                    format!("ottla.metadata.version is {level} here, and mirrors need {FEATURE_LEVEL}");
-                self.report.add(Level::Blocker, message + "; see `ottla cluster features`");
-            }
-            None => {
-                _ = self.report.add(Level::Blocker, "the destination is not an Ottla cluster with mirrors")
-            }
+        if feature_level(self.here).await?.is_none() {
+            self.report.add(Level::Blocker, "the destination is not an Ottla cluster with mirrors");
         }
         let (_, fetch) = self.source.admin().client().any().await?.offered(ApiKey::Fetch).unwrap_or_default();
         let release =

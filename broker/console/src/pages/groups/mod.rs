@@ -45,7 +45,7 @@ pub struct Listed {
 pub async fn find(visit: &Visit, topic: Option<&str>, text: &str) -> Result<Listed> {
     let query = Query::MatchingGroups { topic: topic.map(str::to_owned), text: text.to_owned() };
     let ask = async |id| match visit.admin().activity(id, query.clone()).await {
-        // An older broker reports all its groups.
+        // A broker of 0.5.0 reports all its groups.
         Err(error) if error.code() == Some(ErrorCode::InvalidRequest) => {
             visit.admin().activity(id, Query::Groups {}).await
         }

@@ -9,7 +9,7 @@ use std::collections::BTreeMap;
 
 const SHOWN_OBSTACLES: usize = 5;
 
-/// What the leader of one partition reports. An older broker reports no due jobs.
+/// What the leader of one partition reports.
 #[derive(Default)]
 pub struct Jobs {
     pub counts: Option<RecordCounts>,
@@ -121,9 +121,9 @@ impl Queue<'_> {
             );
             notices.push((Tone::Neutral, text));
         }
-        let has_older_leader = self.partitions.iter().any(|jobs| jobs.counts.is_some() && jobs.due.is_none());
-        if self.status.is_none() || has_older_leader {
-            let text = "Some due jobs are unknown, because a broker runs an older version.";
+        let lacks_due_jobs = self.partitions.iter().any(|jobs| jobs.counts.is_some() && jobs.due.is_none());
+        if self.status.is_none() || lacks_due_jobs {
+            let text = "Some due jobs are unknown.";
             notices.push((Tone::Neutral, text.to_owned()));
         }
         html! { @for (tone, text) in notices { (notice(tone, &text)) } }
@@ -184,10 +184,10 @@ mod tests {
     }
 
     #[test]
-    fn due_jobs_of_an_older_leader_are_unknown_and_not_zero() {
+    fn due_jobs_that_a_leader_does_not_report_are_unknown_and_not_zero() {
         let [due, age, notices] = shown(&[jobs(Some(r#"{"oldest_age_ms": 0}"#)), jobs(None)]);
         assert_eq!([due, age], ["–", "–"]);
-        assert!(notices.contains("older version"));
+        assert!(notices.contains("are unknown"));
     }
 
     #[test]

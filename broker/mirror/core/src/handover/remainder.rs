@@ -55,29 +55,9 @@ pub(super) fn late_writes(topics: &[Topic<'_>]) -> Option<String> {
     Some(format!("the source has received records in {names} after its promotion or stop"))
 }
 
-/// The markers and the overrides that the topics will keep.
+/// The overrides that the topics will keep.
 pub(super) fn traces(facts: &Facts<'_>) -> Vec<String> {
     let mut warnings = Vec::new();
-    if facts.image.needs_reset_markers() {
-        warnings.push(
-            "below ottla.metadata.version 6, each partition gets a transaction marker, at which some applications \
-             stall or skip records; see `ottla cluster features`"
-                .to_owned(),
-        );
-    }
-    if !facts.image.stores_handovers() {
-        warnings.push(
-            "below ottla.metadata.version 8, the handover and its intent are not stored, and the source's defaults \
-             stay overrides of the topics"
-                .to_owned(),
-        );
-    }
-    if facts.image.has_broker_without_handovers() {
-        warnings.push(
-            "a broker runs 0.4.0, so only a switch moves the positions of queues; finish the upgrade first if you can"
-                .to_owned(),
-        );
-    }
     let mut pinned: BTreeMap<_, Vec<&String>> = BTreeMap::new();
     for topic in facts.topics().filter(|topic| !topic.copy.record.has_ended()) {
         let record = &topic.copy.record;

@@ -55,7 +55,7 @@ pub(super) fn check(request: &HandoverRequest, facts: &Facts<'_>) -> Plan {
         report.warnings.push(format!("the records and the offsets of a drill stay in {names}"));
     }
     if topics.iter().any(|topic| !topic.copy.record.has_ended()) {
-        if request.intent.is_none() && facts.image.stores_handovers() {
+        if request.intent.is_none() {
             report.warnings.extend(presumption(facts, reasons.values().any(|reason| reason.is_drill())));
         }
         report.warnings.extend(caveats(facts, &topics));

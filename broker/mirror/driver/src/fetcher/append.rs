@@ -17,8 +17,7 @@ use tokio::time::Instant;
 const MAX_UNREPLICATED_BYTES: usize = 8 << 20;
 
 pub(super) fn gap_filler(link: &Link) -> GapFiller {
-    let needs_reset_marker = link.broker.metadata.image().needs_reset_markers();
-    GapFiller { now: link.broker.clock.wall_ms(), needs_reset_marker }
+    GapFiller { now: link.broker.clock.wall_ms() }
 }
 
 impl SourceFetcher {
@@ -72,7 +71,7 @@ impl SourceFetcher {
 
     /// Returns `append` if it has to wait for a report.
     pub(super) fn append_or_report(&mut self, id: TopicIdPartition, mut append: Append) -> Option<Append> {
-        let doubt = self.attempt(id, |link, stream| stream.new_doubt(link, &append))?;
+        let doubt = self.attempt(id, |link, stream| Ok(stream.new_doubt(link, &append)))?;
         let copy = &self.streams.get(&id)?.copy;
         if let Some(offset) = doubt {
             self.reports.push(copy.report(PartitionEvent::Doubted(offset)));
@@ -94,7 +93,7 @@ impl SourceFetcher {
                 stream.refresh()?;
                 let lacks_epochs =
                     append.new_epochs(&stream.copy.mirrored.partition, stream.copy.end).is_some();
-                if lacks_epochs || stream.new_doubt(link, &append)?.is_some() {
+                if lacks_epochs || stream.new_doubt(link, &append).is_some() {
                     return Err(Objection::Wait("the controller of this cluster".to_owned()));
                 }
                 Ok(())
@@ -178,22 +177,17 @@ impl Stream {
     }
 
     /// The offset below which the metadata must doubt the copy before this append, unless it does.
-    fn new_doubt(&self, link: &Link, append: &Append) -> Result<Option<Offset>, Objection> {
+    fn new_doubt(&self, link: &Link, append: &Append) -> Option<Offset> {
         let now = link.broker.clock.wall_ms();
         link.with_progress(&self.copy, |progress| {
             if self.log_start() >= self.copy.end {
                 progress.begin_empty(now);
             }
-            let Some((gap, retention_ms)) = append.first_gap.zip(self.tombstone_retention_ms()) else {
-                return Ok(None);
-            };
-            if !link.broker.metadata.image().stores_handovers() {
-                return progress.check_gap(gap, retention_ms, now).map(|()| None).map_err(Objection::Fail);
-            }
+            let (gap, retention_ms) = append.first_gap.zip(self.tombstone_retention_ms())?;
             let end = append.batches.last().map_or(gap, |batch| batch.header.next_offset());
             let is_new = progress.may_miss_tombstone(retention_ms, now)
                 && end > self.copy.mirrored.partition.doubted_below;
-            Ok(is_new.then_some(end.max(self.source_end)))
+            is_new.then_some(end.max(self.source_end))
         })
     }
 

@@ -262,6 +262,10 @@ impl Running {
         fail_point!("heartbeat-waits-for-replicas", let awaits_publication = true);
         let must_be_current = matches!(request, Request::DescribeSessions | Request::DescribeMovePlans);
         let outcome = controller.handle(self.node.clock.now_ms(), request);
+        if matches!(outcome.reply, Reply::Unavailable) {
+            let _ = to.send(Err(ErrorCode::NotController));
+            return;
+        }
         if must_be_current && outcome.records.is_empty() {
             return self.confirm(outcome.reply, to);
         }

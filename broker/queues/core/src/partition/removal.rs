@@ -50,7 +50,7 @@ impl SharePartition {
     /// Gives up the waiting records within `offsets`.
     pub(super) fn lose(&mut self, offsets: Range<Offset>) {
         for (offsets, attempts) in self.take_waiting(offsets) {
-            if attempts != Attempts::default() && self.config.stores_removals {
+            if attempts != Attempts::default() {
                 self.give_up(offsets, attempts.count, Cause::Removed);
             } else {
                 self.settle(offsets.clone());

@@ -56,7 +56,6 @@ impl History {
             dead_letter_topic: Some("dlq".into()),
             selector: Arc::new(Selector { group: None, filter }),
             has_job_rules: true,
-            stores_removals: true,
             is_ordered,
             ..config()
         };

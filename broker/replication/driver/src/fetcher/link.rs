@@ -28,7 +28,6 @@ const PACED_COPY_BYTES: i32 = 1 << 20;
 pub(super) struct Link {
     context: Arc<FetcherContext>,
     pub connection: Connection,
-    pub serves_streams: bool,
     pub known: KnownReplicas,
     pub last_response_bytes: usize,
     distance: Distance,
@@ -67,12 +66,11 @@ impl Link {
         if attempt.as_ref().is_err_and(ottla_storage::is_out_of_descriptors) {
             report_starved_followers(stream);
         }
-        let Verified { connection, process, round_trip } = attempt.map_err(|error| error.to_string())?;
+        let Verified { connection, round_trip, .. } = attempt.map_err(|error| error.to_string())?;
         context.replicas.fetcher_connections.fetch_add(1, Relaxed);
         Ok(Self {
             context: context.clone(),
             connection,
-            serves_streams: process.is_some_and(|process| process.serves_streams),
             distance: Distance::new(round_trip),
             known: KnownReplicas::default(),
             last_response_bytes: 0,

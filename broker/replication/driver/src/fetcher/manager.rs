@@ -31,8 +31,6 @@ struct Assignments {
     placements: BTreeMap<TopicIdPartition, Placement>,
     /// Partitions listed in `follower.replication.throttled.replicas`.
     throttled: BTreeSet<TopicIdPartition>,
-    /// The leaders that serve only one session for each follower, as of the last connection to them.
-    single_stream_leaders: BTreeSet<BrokerId>,
     stream_count: u32,
     is_stopped: bool,
 }
@@ -52,10 +50,7 @@ impl Assignments {
         partition: TopicIdPartition,
         traffic: Traffic,
     ) -> Arc<ReplicaFetcher> {
-        let id = match self.single_stream_leaders.contains(&leader) {
-            true => StreamId::FIRST,
-            false => StreamId::of(partition, traffic, self.stream_count.min(MAX_STREAM_COUNT)),
-        };
+        let id = StreamId::of(partition, traffic, self.stream_count.min(MAX_STREAM_COUNT));
         let start = || {
             let stream = ReplicaFetcher::new(leader, id, self.context.clone(), self.manager.clone());
             if !self.is_stopped {
@@ -116,7 +111,6 @@ impl ReplicaFetcherManager {
                 streams: BTreeMap::new(),
                 placements: BTreeMap::new(),
                 throttled: BTreeSet::new(),
-                single_stream_leaders: BTreeSet::new(),
                 stream_count: 1,
                 is_stopped: false,
             }))
@@ -128,15 +122,6 @@ impl ReplicaFetcherManager {
         let mut assignments = self.0.lock();
         assignments.is_stopped = true;
         assignments.streams.values().for_each(|stream| stream.stop());
-    }
-
-    pub(super) fn set_serves_streams(&self, leader: BrokerId, serves_streams: bool) {
-        let mut assignments = self.0.lock();
-        let leaders = &mut assignments.single_stream_leaders;
-        let has_changed = if serves_streams { leaders.remove(&leader) } else { leaders.insert(leader) };
-        if has_changed {
-            assignments.reconsider_all();
-        }
     }
 
     /// Moves partitions to the streams on which they belong. Only the task of `from` may call this, between two fetches.

@@ -239,17 +239,6 @@ impl ReplicaFetcher {
         Step::Idle(pause.into_iter().chain(throttle_delay.map(|wait| wait.min(MAX_THROTTLE_DELAY))).min())
     }
 
-    async fn connect(&self) -> Result<Link, String> {
-        let link = Link::open(self).await?;
-        if let Some(manager) = self.manager.upgrade() {
-            manager.set_serves_streams(self.leader, link.serves_streams);
-        }
-        if !link.serves_streams && self.id != StreamId::FIRST {
-            return Err("the leader serves only one stream".to_owned());
-        }
-        Ok(link)
-    }
-
     /// Sends a request, and adds the local replicas of its response to `partitions`.
     async fn fetch(
         &self,
@@ -260,7 +249,7 @@ impl ReplicaFetcher {
     ) -> Result<ResponseHead, String> {
         let link = match link {
             Some(open) => open,
-            None => link.insert(Box::pin(self.connect()).await?),
+            None => link.insert(Box::pin(Link::open(self)).await?),
         };
         let is_bulk = self.is_bulk(link.last_response_bytes);
         let response = {

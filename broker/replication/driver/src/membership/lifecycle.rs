@@ -31,6 +31,10 @@ use tokio::time::Instant;
 pub(super) const RETRY_BACKOFF: Duration = Duration::from_millis(50);
 pub(super) const HEARTBEAT_TIMEOUT: Duration = Duration::from_millis(1_500);
 
+fn outdated_cluster(cause: &str) -> ApiError {
+    ApiError::new(ErrorCode::UnsupportedVersion, format!("{cause} {}", feature::UPGRADE_REMEDY))
+}
+
 /// Drives this broker's [`Registration`] from startup to shutdown.
 #[derive(Debug)]
 pub struct Lifecycle {
@@ -72,7 +76,13 @@ impl Lifecycle {
     /// Fails if the controller rejects the registration permanently.
     pub async fn register(self: &Arc<Self>, outbox: &Outbox) -> Result<(), ApiError> {
         self.metadata.report_logs().await?;
-        self.register_once().await?;
+        match self.register_once().await {
+            // A controller of an earlier release has refused this build.
+            Err(error) if error.code == ErrorCode::UnsupportedVersion => {
+                return Err(outdated_cluster(error.message.as_deref().unwrap_or_default()));
+            }
+            registered => registered?,
+        }
         // The controller must know which logs are lost before it unfences this broker, or it could elect them.
         let is_registered = |image: &Image| {
             image
@@ -85,6 +95,10 @@ impl Lifecycle {
         };
         while tokio::time::timeout(HEARTBEAT_TIMEOUT, reported()).await.is_err() {
             self.heartbeat(BrokerHeartbeat { want_fence: true, ..self.heartbeat_request() }).await;
+        }
+        // Such a controller does not compare the features that have no level yet.
+        if self.metadata.image().is_outdated() {
+            return Err(outdated_cluster("The feature levels of the cluster are too low for this release."));
         }
         while !self.registration.is_active_in(&self.metadata.image()) {
             self.heartbeat(self.heartbeat_request()).await;
@@ -155,20 +169,17 @@ impl Lifecycle {
             port: u32::from(at.port),
             security_protocol: self.config.protocol_of(&at.name) as i32,
         });
-        let role = match self.config.role() {
-            NodeRole::Combined => None,
-            NodeRole::Controller => Some(feature::CONTROLLER_ONLY),
-            NodeRole::Broker => Some(feature::BROKER_ONLY),
+        let bucket = self.config.bucket.as_ref().map(|_| feature::BUCKET);
+        let markers = match self.config.role() {
+            _ if self.config.settings.get(broker_key!("ottla.quorum.only")) => {
+                [Some(feature::CONTROLLER_ONLY), Some(feature::EXCLUSIVE_CONTROLLER)]
+            }
+            NodeRole::Combined => [None, bucket],
+            NodeRole::Controller => [Some(feature::CONTROLLER_ONLY), bucket],
+            NodeRole::Broker => [Some(feature::BROKER_ONLY), bucket],
         };
-        let mut features: Vec<_> = if self.config.settings.get(broker_key!("ottla.quorum.only")) {
-            feature::of_exclusive_controller()
-        } else {
-            let bucket = self.config.bucket.as_ref().map(|_| feature::BUCKET);
-            feature::registered()
-                .into_iter()
-                .chain(role.into_iter().chain(bucket).map(feature::marker))
-                .collect()
-        };
+        let mut features = feature::registered();
+        features.extend(markers.into_iter().flatten().map(feature::marker));
         if self.config.settings.get_explicit::<usize>(broker_key!("min.insync.replicas")) != Some(1) {
             features.push(feature::marker(feature::DEFAULT_MIN_ISR));
         }

@@ -6,7 +6,7 @@ use super::{Partition, ProduceFailed, Role, lock_log};
 use ottla_controller::{PartitionEvent, PartitionReport};
 use ottla_metadata::Mirrored;
 use ottla_mirror_core::Append;
-use ottla_records::control::{Marker, MarkerOptions, RESET_PRODUCER_ID, marker_batch, reset_marker};
+use ottla_records::control::{Marker, MarkerOptions, RESET_PRODUCER_ID, marker_batch};
 use ottla_records::{BatchError, BatchHeader, RecordBatch};
 use ottla_replication_core::Leader;
 use ottla_storage::{Log, cache_only};
@@ -175,11 +175,7 @@ impl Partition {
     }
 
     /// Takes the next step of an alignment or a stop, and returns its result once there is one. It may read the disk.
-    pub fn advance_mirror(
-        self: &Arc<Self>,
-        needs_reset_marker: bool,
-        now: Timestamps,
-    ) -> Option<PartitionReport> {
+    pub fn advance_mirror(self: &Arc<Self>, now: Timestamps) -> Option<PartitionReport> {
         let mut state = self.lock_unless_hung()?;
         let copy = LocalCopy::of(&state)?;
         let event = match copy.mirrored.state() {
@@ -191,7 +187,7 @@ impl Partition {
                     end: copy.end,
                 }
             }
-            MirrorState::Stopping => self.stop_mirror(&mut state, &copy, needs_reset_marker, now)?,
+            MirrorState::Stopping => self.stop_mirror(&mut state, &copy, now)?,
             _ => return None,
         };
         Some(copy.report(event))
@@ -201,19 +197,10 @@ impl Partition {
         self: &Arc<Self>,
         state: &mut ReplicaState,
         copy: &LocalCopy,
-        needs_reset_marker: bool,
         now: Timestamps,
     ) -> Option<PartitionEvent> {
         let stop_epoch = LeaderEpoch(copy.mirrored.partition.stop_epoch);
-        let is_reset =
-            |last: BatchHeader| last.producer_id == RESET_PRODUCER_ID && last.leader_epoch >= stop_epoch.0;
-        let mut log = state.log().ok()?;
-        let mut markers = abort_markers(&log, now.wall_ms).ok()?;
-        if needs_reset_marker && !log.last_batch().ok()?.is_some_and(is_reset) {
-            let offset = log.log_end_offset() + markers.len() as Offset;
-            markers.push(reset_marker(offset, now.wall_ms).ok()?);
-        }
-        drop(log);
+        let markers = abort_markers(&*state.log().ok()?, now.wall_ms).ok()?;
         if !markers.is_empty() {
             self.write_mirrored(state, &markers, now).ok()?;
         }

@@ -15,9 +15,8 @@ use super::authorize::PendingChanges;
 use ottla_types::acl::{Operation, Resource};
 use ottla_types::{ApiError, ErrorCode, TopicId};
 
-/// Checks the feature level, the permission on the group and its id.
+/// Checks the permission on the group and its id.
 fn check_group(context: &Context, operation: Operation, group: &str) -> Result<(), ApiError> {
-    context.broker.queues.check_enabled()?;
     context.authorize(operation, Resource::group(group))?;
     if group.is_empty() { Err(ErrorCode::InvalidGroupId.into()) } else { Ok(()) }
 }

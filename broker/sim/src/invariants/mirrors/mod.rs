@@ -72,7 +72,7 @@ impl Mirrors {
                     let offset = base_offset + record.offset - batch.header.base_offset;
                     let record = Record { offset, epoch, ..record };
                     copy::append_is_allowed(ledger, source, &record);
-                    let may_reset = batch.header.record_count == 0 || history.image.needs_reset_markers();
+                    let may_reset = batch.header.record_count == 0;
                     assert!(may_reset || !is_reset(&record), "{} has a needless reset marker", ledger.name);
                     ledger.appended.insert((epoch, offset), record);
                 }

@@ -70,7 +70,7 @@ pub const ROWS: &[Setting] = &[
         ReadOnly,
     )
     .applied(
-        "Enabled group protocols. share.version enables share groups; streams groups are not supported.",
+        "Enabled group protocols. Share groups are always enabled, and streams groups are not supported.",
     ),
     row("group.coordinator.threads", Kind::Int, "4", at_least(1), High, ReadOnly)
         .ignored("Number of threads of Kafka's group coordinator."),

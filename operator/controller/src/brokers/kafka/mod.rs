@@ -130,7 +130,6 @@ impl KafkaBrokers {
             move_plans,
             balance: None,
             features: Vec::new(),
-            dormant_acls: None,
             tolerance: None,
             near_limits: BTreeMap::new(),
         };
@@ -217,10 +216,6 @@ impl Brokers for KafkaBrokers {
         async move { Ok(self.admin.describe_features().await.map_err(text)?.into_iter().map(level).collect()) }.boxed()
     }
 
-    fn dormant_acls(&self, broker: i32) -> AdminFuture<'_, String> {
-        async move { Ok(self.admin.broker_report(broker).await.map_err(text)?.dormant_acls) }.boxed()
-    }
-
     fn near_limits(&self, broker: i32) -> AdminFuture<'_, Vec<LimitView>> {
         let view = |NearLimit { name, fails_clients, remedy, .. }| LimitView { name, fails_clients, remedy };
         async move {
@@ -245,11 +240,11 @@ impl Brokers for KafkaBrokers {
         async move { self.admin.take_over_bucket(false).await.map_err(text) }.boxed()
     }
 
-    fn tolerance(&self) -> AdminFuture<'_, Option<Tolerance>> {
+    fn tolerance(&self) -> AdminFuture<'_, Tolerance> {
         async move { self.admin.tolerance().await.map_err(text) }.boxed()
     }
 
-    fn topic_rules(&self) -> AdminFuture<'_, Option<BTreeMap<String, TopicRules>>> {
+    fn topic_rules(&self) -> AdminFuture<'_, BTreeMap<String, TopicRules>> {
         async move { self.admin.topic_rules().await.map_err(text) }.boxed()
     }
 
@@ -427,7 +422,7 @@ refused.extend(refusals(results));
         async move { super::redrive::run(&self.admin, &step).await }.boxed()
     }
 
-    fn mirrors(&self) -> AdminFuture<'_, Option<Vec<MirrorStatus>>> {
+    fn mirrors(&self) -> AdminFuture<'_, Vec<MirrorStatus>> {
         super::mirrors::describe(&self.admin).boxed()
     }
 
@@ -482,13 +477,12 @@ fn batches(topics: Vec<NewTopic>) -> Vec<Vec<NewTopic>> {
 }
 
 fn new_topic(topic: NewTopic) -> ottla_client::NewTopic {
-    let is_placed = !topic.assignments.is_empty();
     let factor = topic.replication_factor.and_then(|factor| i16::try_from(factor).ok());
     ottla_client::NewTopic {
         name: topic.name,
-        partitions: Some(topic.partitions).filter(|_| !is_placed),
-        replication_factor: factor.filter(|_| !is_placed),
-        assignments: topic.assignments,
+        partitions: Some(topic.partitions),
+        replication_factor: factor,
+        assignments: Vec::new(),
         configs: topic.config.into_iter().collect(),
     }
 }

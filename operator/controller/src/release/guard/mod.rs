@@ -11,10 +11,10 @@ pub(crate) use server::serve;
 use super::kinds;
 use super::rollback::Rehearsal;
 use crate::context::{ReconcileError, is_optional_kind_missing};
-use k8s_openapi::api::core::v1::{ConfigMap, Secret};
+use k8s_openapi::api::core::v1::Secret;
 use kube::api::{Api, DynamicObject, ListParams};
 use kube::{Client, ResourceExt};
-use ottla_operator_core::release::{Chart, Definitions};
+use ottla_operator_core::release::Definitions;
 use revision::Revision;
 use serde_json::{Value, json};
 use std::path::PathBuf;
@@ -66,14 +66,12 @@ impl Guard {
         // Parsing the definitions must not keep the operator's only thread from renewing the Lease.
         let stored = secret.clone();
         let (revision, current) = spawn_blocking(move || (Revision::decode(&stored), &*CURRENT)).await?;
-        let mut revision = revision?;
-        // Until a Job of a later chart has run, the resources of chart 0.2 belong to its ConfigMap by uid.
-        if let (Chart::V0_2, Some(namespace)) = (revision.chart, revision.values.namespace()) {
-            let maps = Api::<ConfigMap>::namespaced(self.client.clone(), &namespace);
-            revision.values.metadata.uid =
-                maps.get_opt(&revision.values.name_any()).await?.and_then(|map| map.uid());
+        let revision = revision?;
+        if revision.is_outdated {
+            let objection = "its chart is older than 0.5.0, whose brokers are the first to read the metadata";
+            return Ok(Rehearsal::refusal(objection.to_owned()));
         }
-        let mut rehearsal = Rehearsal::run(&self.client, &revision.values, revision.chart).await?;
+        let mut rehearsal = Rehearsal::run(&self.client, &revision.values).await?;
         if self.has_failed(secret, &revision).await? {
             rehearsal
                 .objections
@@ -81,8 +79,6 @@ impl Guard {
         }
         if !revision.definitions.is_empty() {
             rehearsal.objections.extend(self.unsupported(&revision, current).await?);
-        } else if revision.chart.lacks_checks() {
-            anyhow::bail!("its chart is older, and its resource definitions are not part of the release");
         }
         Ok(rehearsal)
     }
@@ -114,7 +110,7 @@ impl Guard {
                     Err(error) if is_optional_kind_missing(&kind, &error) => break,
                     page => page?,
                 };
-                found.extend(page.iter().flat_map(|resource| revision.objections(current, &kind, resource)));
+                found.extend(page.iter().filter_map(|resource| revision.objection(current, &kind, resource)));
                 let Some(token) = page.metadata.continue_.filter(|token| !token.is_empty()) else { break };
                 params = params.continue_token(&token);
             }

@@ -6,7 +6,7 @@ use flate2::read::GzDecoder;
 use k8s_openapi::api::core::v1::{ConfigMap, Secret};
 use kube::ResourceExt;
 use kube::api::DynamicObject;
-use ottla_operator_core::release::{Chart, Definitions};
+use ottla_operator_core::release::{Definitions, is_outdated_chart};
 use serde_json::Value;
 use std::io::{BufReader, Read};
 
@@ -14,7 +14,7 @@ const MAX_RELEASE_BYTES: u64 = 16 << 20;
 
 /// The revision to which Helm is about to roll back.
 pub(super) struct Revision {
-    pub chart: Chart,
+    pub is_outdated: bool,
     /// The ConfigMap with the resources of the values, which is empty if there are none.
     pub values: ConfigMap,
     /// Empty only for a subchart with `crds.install=false`, because Helm stores no files of subcharts.
@@ -35,7 +35,7 @@ impl Revision {
         let number = number.and_then(|number| number.parse::<u32>().ok());
         let source = number.map(|number| format!("sh.helm.release.v1.{}.v{number}", text(&release["name"])));
         let mut revision = Self {
-            chart: Chart::Current,
+            is_outdated: false,
             values: ConfigMap::default(),
             definitions: Definitions::default(),
             source,
@@ -61,7 +61,7 @@ impl Revision {
         let metadata = &object["metadata"];
         match text(&object["kind"]) {
             "CustomResourceDefinition" => self.definitions.add(&object),
-            "Deployment" => self.chart = Chart::from_label(text(&metadata["labels"]["helm.sh/chart"])),
+            "Deployment" => self.is_outdated = is_outdated_chart(text(&metadata["labels"]["helm.sh/chart"])),
             "ConfigMap" if text(&metadata["name"]).ends_with("-resources") => {
                 self.values = serde_json::from_value(object)?
             }
@@ -70,19 +70,12 @@ impl Revision {
         Ok(())
     }
 
-    /// The reasons why the revision's operator must not take over a resource in its present state.
-    pub fn objections(&self, current: &Definitions, kind: &str, resource: &DynamicObject) -> Vec<String> {
-        let parts = self.definitions.unsupported(current, kind, &resource.data);
-        let mut all = Vec::new();
-        if !parts.is_empty() {
-            all.push(format!("the revision's chart does not support {}", parts.join(", ")));
-        }
-        // An older operator would roll out an incompatible image that this one holds back.
-        if self.chart.lacks_checks() {
-            all.extend(self.chart.objections(kind, &resource.data, &resource.data["spec"]));
-        }
+    /// The reason why the revision's operator must not take over a resource in its present state.
+    pub fn objection(&self, current: &Definitions, kind: &str, resource: &DynamicObject) -> Option<String> {
+        let parts = self.definitions.unsupported(current, kind, &resource.data).join(", ");
         let (namespace, name) = (resource.namespace().unwrap_or_default(), resource.name_any());
-        all.iter().map(|reason| format!("{kind} {namespace}/{name}: {reason}")).collect()
+        (!parts.is_empty())
+            .then(|| format!("{kind} {namespace}/{name}: the revision's chart does not support {parts}"))
     }
 }
 

@@ -26,7 +26,6 @@ pub(super) fn cluster(topics: &[&str]) -> GroupsView {
     GroupsView {
         teams: from_value(teams).unwrap(),
         configs: from_value(json!({ID: {}})).unwrap(),
-        has_job_queues: true,
         queues: from_value(json!({ID: {"Ok": {"dead_letter_topic": LETTERS}}})).unwrap(),
         topics: KnownTopics {
             ids: topics.iter().map(|name| ((*name).to_owned(), "id".to_owned())).collect(),
@@ -114,8 +113,6 @@ fn a_refused_queue_creates_no_topic() {
         resource.spec.config = from_value(config).unwrap();
         assert_held(&reconcile(&mut resource, &mut cluster(&[])), expected, text);
     }
-    let mut old = GroupsView { has_job_queues: false, ..cluster(&[]) };
-    assert_held(&reconcile(&mut queue_with(json!({})), &mut old), "Refused", "share.version 3");
 }
 
 #[test]

@@ -22,7 +22,7 @@ impl World {
         let mirror =
             from_value(json!({"metadata": {"name": "old", "namespace": "shop"}, "spec": spec})).unwrap();
         let mut world =
-            Self { mirror, view: MirrorsView { mirrors: Some(Vec::new()), ..MirrorsView::default() } };
+            Self { mirror, view: MirrorsView::default() };
         world.secret("reader", "1", &[("username", "reader"), ("password", PASSWORD), ("ca.crt", "CA")]);
         world
     }
@@ -56,7 +56,7 @@ impl World {
     }
 
     fn described(&mut self) -> &mut Described {
-        &mut self.view.mirrors.as_mut().unwrap()[0]
+        &mut self.view.mirrors[0]
     }
 
     fn partition(&mut self, topic: usize) -> &mut ottla_types::mirror::PartitionStatus {
@@ -154,7 +154,7 @@ fn deleting_the_resource_pauses_the_mirror_unless_all_topics_are_writable() {
 #[test]
 fn a_mirror_that_was_deleted_by_hand_is_not_created_again() {
     let mut world = World::running();
-    world.view.mirrors = Some(Vec::new());
+    world.view.mirrors.clear();
     world.rests_at(&["Missing", "NotStarted", "Missing"]);
 }
 

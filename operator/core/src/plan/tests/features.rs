@@ -14,13 +14,16 @@ fn an_upgrade_can_be_undone_until_the_level_is_raised() {
     change(&mut model, json!({}));
     assert_eq!(["FeaturesHeldBack", "RollbackPossible"].map(|kind| condition(&model, kind)), ["absent"; 2]);
     change(&mut model, json!({"image": "ottla:2"}));
-    assert_condition(&model, "FeaturesHeldBack", &["True", "is at 3 of 4", "spec.features.minLevels"]);
+    assert_condition(&model, "FeaturesHeldBack", &["True", "is at 9 of 10", "spec.features.minLevels"]);
     assert_condition(&model, "RollbackPossible", &["True", "ottla:1"]);
     assert_eq!(model.status().features.as_ref().unwrap().rollback_to, ["ottla:1"]);
     change(&mut model, json!({"image": "ottla:1"}));
     assert_eq!((&*model.pod(0).image, &model.features.check), ("ottla:1", &None));
-    change(&mut model, json!({"image": "ottla:2", "features": {"minLevels": {"ottla.metadata.version": 4}}}));
-    assert_eq!((model.features.level, &*condition(&model, "FeaturesHeldBack")), (4, "absent"));
+    change(
+        &mut model,
+        json!({"image": "ottla:2", "features": {"minLevels": {"ottla.metadata.version": 10}}}),
+    );
+    assert_eq!((model.features.level, &*condition(&model, "FeaturesHeldBack")), (10, "absent"));
     assert_condition(&model, "RollbackPossible", &["False/LevelRaised", "ottla:1"]);
     assert!(model.status().features.as_ref().unwrap().rollback_to.is_empty());
 }
@@ -29,12 +32,12 @@ fn an_upgrade_can_be_undone_until_the_level_is_raised() {
 fn a_level_that_the_image_lacks_is_reported_and_none_is_raised() {
     let mut model = settled(json!({}));
     for (levels, cause) in [
-        (json!({"ottla.metadata.version": 5}), "supports only level 4"),
-        (json!({"ottla.metadata.version": 4, "typo": 1}), "no such feature"),
+        (json!({"ottla.metadata.version": 11}), "supports only level 10"),
+        (json!({"ottla.metadata.version": 10, "typo": 1}), "no such feature"),
     ] {
         change(&mut model, json!({"image": "ottla:2", "features": {"minLevels": levels}}));
         assert_condition(&model, "Stalled", &["FeatureUnsupported", cause]);
-        assert_eq!(model.features.level, 3);
+        assert_eq!(model.features.level, 9);
     }
 }
 
@@ -46,10 +49,10 @@ fn a_level_waits_for_a_broker_that_is_down() {
     model.crash(1);
     change(&mut model, json!({"image": "ottla:2", "features": {"upgrade": "Automatic"}}));
     assert_condition(&model, "Progressing", &["True/FeatureUpgrade", "broker 1"]);
-    assert_eq!(model.features.level, 3);
+    assert_eq!(model.features.level, 9);
     model.broken_image = None;
     model.settle();
-    assert_eq!(model.features.level, 4);
+    assert_eq!(model.features.level, 10);
 }
 
 #[test]
@@ -75,21 +78,28 @@ fn a_level_that_is_raised_by_hand_stops_a_rollback_that_has_not_begun() {
     let mut model = settled(json!({}));
     change(&mut model, json!({"image": "ottla:2"}));
     change(&mut model, json!({"image": "ottla:1", "rollout": {"paused": true}}));
-    model.features.level = 4;
+    model.features.level = 10;
     change(&mut model, json!({"image": "ottla:1"}));
     assert_condition(&model, "Stalled", &["ImageIncompatible"]);
 }
 
 #[test]
-fn an_automatic_upgrade_brings_no_stored_acl_into_effect() {
-    for (dormant, level) in [(None, 7), (Some("Deny 10.0.0.0/8"), 6)] {
-        let mut model = settled(json!({}));
-        model.features.dormant_acls = dormant.map(str::to_owned);
-        change(&mut model, json!({"image": "ottla:7", "features": {"upgrade": "Automatic"}}));
-        assert_eq!(model.features.level, level);
-        assert_condition(&model, "FeaturesHeldBack", &[dormant.unwrap_or("absent")]);
-        let features = json!({"upgrade": "Automatic", "minLevels": {"ottla.metadata.version": 7}});
-        change(&mut model, json!({"image": "ottla:7", "features": features}));
-        assert_eq!(model.features.level, 7);
-    }
+fn a_rolling_upgrade_of_an_outdated_cluster_waits_until_the_user_names_the_levels() {
+    let mut model = settled(json!({}));
+    model.features.level = 5;
+    let before = uids(&model);
+    change(&mut model, json!({"image": "ottla:2", "features": {"upgrade": "Automatic"}}));
+    assert_condition(&model, "Stalled", &["FeatureUnsupported", "{ottla.metadata.version: 9}"]);
+    assert_eq!((model.features.level, uids(&model)), (5, before));
+    change(&mut model, json!({"image": "ottla:2", "features": {"minLevels": {"ottla.metadata.version": 9}}}));
+    assert_eq!((model.features.level, &*model.pod(0).image), (9, "ottla:2"));
+}
+
+#[test]
+fn a_hibernated_cluster_gets_a_new_image_at_any_level() {
+    let mut model = settled(json!({}));
+    model.features.level = 5;
+    change(&mut model, json!({"hibernate": true}));
+    change(&mut model, json!({"image": "ottla:2"}));
+    assert_eq!((&*model.pod(0).image, &*condition(&model, "Stalled")), ("ottla:2", "absent"));
 }

@@ -84,7 +84,7 @@ pub(super) fn happen(model: &mut Model, event: Event) {
 /// Withdraws the faults and requests that block the operator, and checks the state in which it comes to rest.
 pub(super) fn assert_converges(model: &mut Model) {
     model.is_unreachable = false;
-    if model.features.level == 4 && model.cluster.spec.image.as_deref() == Some("ottla:1") {
+    if model.features.level == 10 && model.cluster.spec.image.as_deref() == Some("ottla:1") {
         model.cluster.spec.image = Some("ottla:2".to_owned());
     }
     model.cluster.spec.hibernate = false;

@@ -16,7 +16,6 @@ use crate::observed::{
     BrokerView, BrokersView, ClaimView, Observed, PartitionView, PermitScope, PodView, ServiceView,
     StatefulSetView, VolumeUsage,
 };
-use ottla_metadata::feature::MOVE_PLANS;
 use std::collections::{BTreeMap, BTreeSet};
 
 /// In-sync replicas that each partition of the model must keep if it can.
@@ -157,7 +156,7 @@ impl Model {
             bucket: crate::observed::BucketView::default(),
             unlisted_sets: unlisted.into_values().collect(),
             scheduling_checks: self.nodes.checks(),
-            topic_rules: Some(Ok(self.zones.rules(&self.partitions, self.features.level))),
+            topic_rules: Some(Ok(self.zones.rules(&self.partitions))),
             now: self.security.now,
         }
     }
@@ -201,8 +200,7 @@ impl Model {
             tolerance: None,
             near_limits: BTreeMap::new(),
             balance: None,
-            dormant_acls: self.features.dormant_acls.clone(),
-            move_plans: (self.features.level >= MOVE_PLANS).then(|| self.executor.view()),
+            move_plans: self.executor.view(),
             dynamic: self.dynamic.clone(),
             features: responding.iter().map(|pod| self.features.view(&pod.view.image)).collect(),
         }
@@ -378,15 +376,12 @@ impl Model {
             }
             Step::Move(moves) => {
                 let moves_away = moves.iter().all(|to| to.replicas.len() == 1);
-                assert!(self.features.level < MOVE_PLANS || moves_away, "the executor was bypassed");
+                assert!(moves_away, "the executor was bypassed");
                 for to in moves {
                     model_moves::start(&mut self.partitions, to);
                 }
             }
-            Step::SubmitMoves(moves) => {
-                assert!(self.features.level >= MOVE_PLANS, "the brokers have no executor");
-                self.executor.submit(moves.clone());
-            }
+            Step::SubmitMoves(moves) => self.executor.submit(moves.clone()),
             Step::Approve(_) => panic!("the model has no balancer"),
             Step::Restore(_) => {}
             Step::AlterMoves { name, action } => self.executor.alter(name, *action, &mut self.partitions),

@@ -10,20 +10,13 @@ use ottla_metadata::feature::METADATA_VERSION;
 
 /// The highest metadata version of an image. The default image is the older one.
 pub(super) fn supported(image: &str) -> i32 {
-    match image {
-        "ottla:1" => 3,
-        "ottla:7" => 7,
-        "ottla:9" => 9,
-        _ if image.starts_with("ottla:6") => 6,
-        _ => 4,
-    }
+    if image == "ottla:1" { 9 } else { 10 }
 }
 
 #[derive(Default)]
 pub(super) struct Features {
     /// The metadata version, which is 0 until the first broker starts.
     pub level: i32,
-    pub dormant_acls: Option<String>,
     pub check: Option<ImageCheckView>,
 }
 

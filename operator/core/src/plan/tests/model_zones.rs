@@ -2,7 +2,6 @@
 
 use super::model::MIN_INSYNC;
 use crate::observed::{NodeRack, PartitionView, PodView, TopicRulesView};
-use ottla_metadata::feature::PLACEMENT;
 use ottla_types::tolerance::TopicRules;
 use std::collections::BTreeMap;
 
@@ -21,14 +20,11 @@ impl Zones {
         self.moved.get(&broker).cloned().unwrap_or_else(|| format!("z{}", broker % 3))
     }
 
-    /// The rules of the topics. The brokers have stored no racks, and older ones report nothing.
-    pub fn rules(&self, partitions: &[PartitionView], level: i32) -> TopicRulesView {
+    /// The rules of the topics. The brokers have stored no racks.
+    pub fn rules(&self, partitions: &[PartitionView]) -> TopicRulesView {
         let rules = TopicRules { min_insync_replicas: MIN_INSYNC, ..TopicRules::default() };
         let stored = partitions.iter().map(|partition| (partition.topic.clone(), rules.clone()));
-        TopicRulesView {
-            stored: (level >= PLACEMENT).then(|| stored.collect()),
-            declared: self.placements.clone(),
-        }
+        TopicRulesView { stored: stored.collect(), declared: self.placements.clone() }
     }
 
     pub fn assert_kept(&self, partitions: &[PartitionView]) {

@@ -124,19 +124,7 @@ fn a_rebalancing_ends_when_it_is_cancelled_or_removed_or_the_cluster_is_scaled()
 }
 
 #[test]
-fn brokers_without_the_executor_refuse_what_they_cannot_throttle() {
-    let mut model = settled(json!({"replicas": 4, "rollout": {"moveBytesPerSecond": 5}}));
-    model.cluster.spec.replicas = 3;
-    assert_eq!(
-        rebalance(&mut model, Some(request(1, RebalanceState::Running)), 9).phase,
-        RebalancePhase::Pending
-    );
-    assert_condition(&model, "Stalled", &["FeatureUnsupported", "spec.rebalance", "moveBytesPerSecond"]);
-    assert_eq!(replicas_on(&model, 3), 9);
-}
-
-#[test]
-fn spreading_in_small_steps_ends_without_the_executor() {
+fn spreading_in_small_steps_ends() {
     for (max_moves, partitions) in [(1, 12), (2, 18), (2, 24), (2, 30), (3, 36)] {
         let mut model =
             settled(json!({"replicas": 4, "image": "ottla:1", "rollout": {"maxMoves": max_moves}}));

@@ -26,17 +26,15 @@ fn pinned_on(model: &Model, broker: i32) -> usize {
 }
 
 #[test]
-fn spreading_and_draining_keep_the_racks_at_every_level() {
-    for image in ["ottla:1", "ottla:2", "ottla:6"] {
-        let mut model = settled(json!({"image": image, "rack": {}}));
-        pin(&mut model, 30, &[0], &["z0"]);
-        model.cluster.spec.replicas = 6;
-        model.settle();
-        assert!(pinned_on(&model, 3) > 0, "{image}");
-        model.cluster.spec.replicas = 3;
-        model.settle();
-        assert_eq!(pinned_on(&model, 0), 30, "{image}");
-    }
+fn spreading_and_draining_keep_the_racks() {
+    let mut model = settled(json!({"rack": {}}));
+    pin(&mut model, 30, &[0], &["z0"]);
+    model.cluster.spec.replicas = 6;
+    model.settle();
+    assert!(pinned_on(&model, 3) > 0);
+    model.cluster.spec.replicas = 3;
+    model.settle();
+    assert_eq!(pinned_on(&model, 0), 30);
 }
 
 #[test]
@@ -70,10 +68,7 @@ fn a_rebalancing_keeps_the_racks_of_a_topic_or_of_its_setting() {
         model.zones.placements.iter().map(|(topic, racks)| (topic.clone(), setting(racks))).collect();
     assert_eq!(moved(Some(Ok(TopicRulesView::default()))), (Some(4), false));
     assert_eq!(moved(model.observe().topic_rules), (Some(0), false));
-    assert_eq!(
-        moved(Some(Ok(TopicRulesView { stored: Some(stored), ..Default::default() }))),
-        (Some(0), false)
-    );
+    assert_eq!(moved(Some(Ok(TopicRulesView { stored, ..Default::default() }))), (Some(0), false));
     assert_eq!(moved(None), (None, true));
     assert_eq!(moved(Some(Err("timed out".to_owned()))), (None, false));
 }

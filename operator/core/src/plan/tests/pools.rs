@@ -13,7 +13,6 @@ fn cluster(replicas: i32) -> Model {
     let mut model = Model::new(spec(
         json!({"replicas": replicas, "image": "ottla:2", "storage": storage, "rollout": rollout}),
     ));
-    model.features.level = 4;
     model.settle();
     model.with_partitions(12, replicas.min(3));
     model.settle();

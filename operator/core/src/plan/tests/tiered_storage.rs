@@ -31,21 +31,6 @@ fn a_bucket_is_left_only_without_tiered_topics_or_with_a_confirmation() {
 }
 
 #[test]
-fn an_image_without_tiered_storage_never_gets_its_settings() {
-    let mut model = settled(json!({}));
-    let before = uids(&model);
-    for image in ["ottla:1", "ottla:7"] {
-        model.cluster.spec = spec(json!({"image": image, "tieredStorage": {"url": "s3://b"}}));
-        run_with_status(&mut model, 30);
-        assert_condition(&model, "Stalled", &["FeatureUnsupported", image]);
-        assert_eq!(uids(&model), before);
-    }
-    model.cluster.spec.image = Some("ottla:9".to_owned());
-    run_with_status(&mut model, 40);
-    assert_eq!(model.status().tiered_storage.as_ref().unwrap().url.as_deref(), Some("s3://b"));
-}
-
-#[test]
 fn an_unusable_secret_holds_the_pods() {
     let model = with_bucket();
     let mut observed = model.observe();

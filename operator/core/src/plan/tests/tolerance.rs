@@ -23,7 +23,7 @@ fn the_condition_shows_the_brokers_answer_and_changes_no_other() {
         (Some(Ok(Tolerance { without_rack: vec![2], ..zones(vec![]) })), "Unknown/RackUnknown"),
         (Some(Ok(Tolerance::default())), "Unknown/RackUnknown"),
         (Some(Err("timed out".to_owned())), "Unknown/BrokersUnreachable: timed out"),
-        (None, "Unknown/FeatureUnsupported"),
+        (None, "Unknown/BrokersUnreachable"),
     ] {
         let mut model = settled(json!({}));
         let mut observed = model.observe();
@@ -77,15 +77,11 @@ fn the_spec_forbids_that_scale_down_before_any_step() {
 
 #[test]
 fn with_the_field_only_a_scale_down_that_is_known_to_be_harmless_runs() {
-    for (image, rack, pods) in
-        [("ottla:6", json!({}), 3), ("ottla:2", json!({}), 5), ("ottla:6", json!(null), 5)]
-    {
-        let mut model = settled(
-            json!({"replicas": 5, "image": image, "rack": rack, "rollout": {"keepZoneTolerance": true}}),
-        );
+    for (rack, pods) in [(json!({}), 3), (json!(null), 5)] {
+        let mut model = settled(json!({"replicas": 5, "rack": rack, "rollout": {"keepZoneTolerance": true}}));
         model.cluster.spec.replicas = 3;
         run_with_status(&mut model, 30);
-        assert_eq!(model.pods().len(), pods, "{image} {rack}");
+        assert_eq!(model.pods().len(), pods, "{rack}");
         assert_condition(&model, "Stalled", &[if pods == 3 { "absent" } else { "is unknown" }]);
     }
 }

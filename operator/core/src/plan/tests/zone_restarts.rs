@@ -41,16 +41,11 @@ fn a_broker_that_its_zone_cannot_spare_restarts_before_the_next_zone() {
 }
 
 #[test]
-fn without_racks_or_with_older_brokers_the_status_has_the_reason_and_brokers_restart_alone() {
-    for (image, rack, reason) in
-        [("ottla:2", json!({}), "FeatureUnsupported"), ("ottla:6", json!(null), "RackUnknown")]
-    {
-        let mut model =
-            settled(json!({"replicas": 6, "image": image, "rack": rack, "rollout": {"restartBy": "Zone"}}));
-        assert_eq!(roll(&mut model).len(), 6);
-        assert_condition(&model, "Stalled", &[reason, "spec.rollout.restartBy"]);
-        assert!(!model.observe().brokers.unwrap().dynamic.contains_key(PERMIT_SAME_RACK));
-    }
+fn without_racks_the_status_has_the_reason_and_brokers_restart_alone() {
+    let mut model = settled(json!({"replicas": 6, "rollout": {"restartBy": "Zone"}}));
+    assert_eq!(roll(&mut model).len(), 6);
+    assert_condition(&model, "Stalled", &["RackUnknown", "spec.rollout.restartBy"]);
+    assert!(!model.observe().brokers.unwrap().dynamic.contains_key(PERMIT_SAME_RACK));
 }
 
 #[test]

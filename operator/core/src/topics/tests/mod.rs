@@ -128,7 +128,7 @@ fn a_new_replication_factor_starts_and_tracks_a_reassignment() {
     let more = topic("orders", json!({"replicationFactor": 3}));
     let mut brokers = Metadata::new().with("orders", "A", 2, &[0]);
     let (actions, ..) = brokers.plan_one(&more);
-    let [Action::Move(moves)] = &actions[..] else { panic!("{actions:?}") };
+    let [Action::SubmitMoves(NewMovePlan { moves, .. })] = &actions[..] else { panic!("{actions:?}") };
     assert!(moves.len() == 2 && moves.iter().all(|to| to.replicas.len() == 3 && to.replicas[0] == 0));
     for partition in &mut brokers.view.partitions {
         partition.replicas = vec![0, 1, 2];
@@ -149,12 +149,11 @@ fn a_new_replication_factor_starts_and_tracks_a_reassignment() {
 fn a_new_replication_factor_is_submitted_once_and_cancelled_when_it_is_undone() {
     let with_factor = |factor| topic("orders", json!({"replicationFactor": factor}));
     let mut brokers = Metadata::new().with("orders", "A", 2, &[0]);
-    brokers.view.move_plans = Some(Vec::new());
     let (actions, ..) = brokers.plan_one(&with_factor(3));
     let [Action::SubmitMoves(new)] = &actions[..] else { panic!("{actions:?}") };
     let (name, reason) = (new.name.clone(), new.reason.clone());
     let stored = MovePlanStatus { name, reason, state: MovePlanState::Running, ..Default::default() };
-    brokers.view.move_plans = Some(vec![stored]);
+    brokers.view.move_plans = vec![stored];
     let cancel = Action::AlterMoves { name: "operator/topic/A".to_owned(), action: MovePlanAction::Cancel };
     for (factor, expected) in [(3, vec![]), (1, vec![cancel])] {
         let (actions, state, _) = brokers.plan_one(&with_factor(factor));
@@ -171,8 +170,7 @@ fn a_new_replication_factor_is_submitted_once_and_cancelled_when_it_is_undone() 
 #[test]
 fn the_topics_of_one_namespace_do_not_fill_the_executor() {
     let names: Vec<String> = (0..70).map(|index| format!("t{index}")).collect();
-    let mut brokers = names.iter().fold(Metadata::new(), |all, name| all.with(name, name, 2, &[0]));
-    brokers.view.move_plans = Some(Vec::new());
+    let brokers = names.iter().fold(Metadata::new(), |all, name| all.with(name, name, 2, &[0]));
     let topics: Vec<Topic> = names.iter().map(|name| topic(name, json!({"replicationFactor": 2}))).collect();
     let plans = brokers.plan(&Vec::from_iter(&topics));
     assert_eq!(plans.iter().flat_map(|plan| &plan.actions).count(), 16);
@@ -289,8 +287,8 @@ fn the_finalizer_is_removed_if_the_cluster_is_missing_or_terminating() {
 fn replicas_are_placed_only_in_the_allowed_racks() {
     let spec = json!({"partitions": 4, "replicationFactor": 2, "placement": {"racks": ["z0", "z2"]}});
     let (actions, ..) = Metadata::new().plan_one(&topic("orders", spec));
-    let [Action::Create { assignments, .. }] = &actions[..] else { panic!("{actions:?}") };
-    assert!(assignments.len() == 4 && assignments.iter().flatten().all(|id| [0, 2].contains(id)));
+    let [Action::Create { config, .. }] = &actions[..] else { panic!("{actions:?}") };
+    assert_eq!(config["ottla.placement.racks"], "z0,z2");
     let spec = json!({"replicationFactor": 2, "placement": {"racks": ["z0"]}});
     assert_eq!(Metadata::new().plan_one(&topic("orders", spec)).1, "NoPlacement");
 }

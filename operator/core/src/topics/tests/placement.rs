@@ -1,15 +1,7 @@
 //! `spec.placement` and the topic setting that stores it.
 
 use super::*;
-use crate::cluster::FeatureLevel;
 use ottla_types::settings::PLACEMENT_RACKS;
-
-fn at_level(level: i32) -> Metadata {
-    let mut metadata = Metadata::new();
-    let name = "ottla.metadata.version".to_owned();
-    metadata.view.features = vec![FeatureLevel { name, level, supported: 6, raising_to: None }];
-    metadata
-}
 
 fn pinned(name: &str) -> Topic {
     topic(name, json!({"replicationFactor": 2, "placement": {"racks": ["z0", "z2"]}}))
@@ -20,29 +12,21 @@ fn setting() -> Properties {
 }
 
 #[test]
-fn from_level_6_the_controller_places_a_new_topic_by_its_setting() {
-    let (actions, _, status) = at_level(6).plan_one(&pinned("t"));
-    let expected =
-        Action::Create { partitions: 2, replication_factor: Some(2), assignments: vec![], config: setting() };
+fn the_controller_places_a_new_topic_by_its_setting() {
+    let (actions, _, status) = Metadata::new().plan_one(&pinned("t"));
+    let expected = Action::Create { partitions: 2, replication_factor: Some(2), config: setting() };
     assert_eq!(actions, [expected]);
     assert_eq!(status.config_keys, [PLACEMENT_RACKS]);
-    let (actions, ..) = at_level(5).plan_one(&pinned("t"));
-    assert!(
-        matches!(&actions[..], [Action::Create { assignments, config, .. }] if assignments.len() == 2 && config.is_empty())
-    );
 }
 
 #[test]
-fn the_setting_is_stored_once_the_level_is_raised_and_removed_with_the_field() {
+fn the_setting_is_stored_and_removed_with_the_field() {
     let mut resource = known(pinned("t"), "A", &[]);
-    let (actions, state, status) = at_level(5).with("t", "A", 2, &[0, 2]).plan_one(&resource);
-    assert_eq!((actions, state.as_str()), (vec![], "Ready"));
-    resource.status = Some(status);
     assert_eq!(configs_needed(&[&resource], false), ["t"]);
-    let (actions, _, status) = at_level(6).with("t", "A", 2, &[0, 2]).plan_one(&resource);
+    let (actions, _, status) = Metadata::new().with("t", "A", 2, &[0, 2]).plan_one(&resource);
     assert_eq!(actions, [Action::AlterConfig { set: setting(), delete: vec![] }]);
     resource.status = Some(status);
-    let stored = at_level(6).with("t", "A", 2, &[0, 2]).configured("t", &[(PLACEMENT_RACKS, "z0,z2")]);
+    let stored = Metadata::new().with("t", "A", 2, &[0, 2]).configured("t", &[(PLACEMENT_RACKS, "z0,z2")]);
     assert_eq!(stored.plan_one(&resource).0, []);
     resource.spec.placement = None;
     let removal = Action::AlterConfig { set: Properties::new(), delete: vec![PLACEMENT_RACKS.to_owned()] };
@@ -52,7 +36,8 @@ fn the_setting_is_stored_once_the_level_is_raised_and_removed_with_the_field() {
 #[test]
 fn the_controller_places_added_partitions_only_if_it_has_the_current_racks() {
     for (stored, is_explicit) in [("z0,z2", false), ("z1", true)] {
-        let metadata = at_level(6).with("t", "A", 1, &[0, 2]).configured("t", &[(PLACEMENT_RACKS, stored)]);
+        let metadata =
+            Metadata::new().with("t", "A", 1, &[0, 2]).configured("t", &[(PLACEMENT_RACKS, stored)]);
         let (actions, ..) = metadata.plan_one(&known(pinned("t"), "A", &[PLACEMENT_RACKS]));
         assert!(
             matches!(&actions[0], Action::CreatePartitions { assignments, .. } if assignments.is_some() == is_explicit)
@@ -62,9 +47,9 @@ fn the_controller_places_added_partitions_only_if_it_has_the_current_racks() {
 
 #[test]
 fn added_replicas_stay_in_the_racks_that_an_administrator_set() {
-    let metadata = at_level(6).with("t", "A", 2, &[0]).configured("t", &[(PLACEMENT_RACKS, "z0, z2")]);
+    let metadata = Metadata::new().with("t", "A", 2, &[0]).configured("t", &[(PLACEMENT_RACKS, "z0, z2")]);
     let (actions, ..) = metadata.plan_one(&known(topic("t", json!({"replicationFactor": 2})), "A", &[]));
-    let [Action::Move(moves)] = &actions[..] else { panic!("{actions:?}") };
+    let [Action::SubmitMoves(NewMovePlan { moves, .. })] = &actions[..] else { panic!("{actions:?}") };
     assert!(moves.len() == 2 && moves.iter().all(|to| !to.replicas.contains(&1)), "{moves:?}");
 }
 
@@ -75,7 +60,7 @@ fn racks_that_the_setting_cannot_express_are_refused() {
         json!({"placement": {"racks": [""]}}),
         json!({"placement": {"racks": ["z0"]}, "config": {PLACEMENT_RACKS: "z1"}}),
     ] {
-        let (actions, state, _) = at_level(6).plan_one(&topic("t", spec));
+        let (actions, state, _) = Metadata::new().plan_one(&topic("t", spec));
         assert_eq!((actions, state.as_str()), (vec![], "InvalidConfig"));
     }
 }
@@ -92,9 +77,6 @@ fn only_the_resource_that_manages_a_topic_declares_its_racks() {
 #[test]
 fn a_topic_without_a_factor_gets_replicas_on_all_brokers_of_its_racks() {
     let resource = topic("t", json!({"placement": {"racks": ["z0", "z2"]}}));
-    let (actions, ..) = at_level(6).plan_one(&resource);
+    let (actions, ..) = Metadata::new().plan_one(&resource);
     assert!(matches!(&actions[..], [Action::Create { replication_factor: None, .. }]), "{actions:?}");
-    let (actions, ..) = at_level(5).plan_one(&resource);
-    let [Action::Create { assignments, .. }] = &actions[..] else { panic!("{actions:?}") };
-    assert!(assignments.iter().all(|replicas| replicas.len() > 1), "{assignments:?}");
 }

@@ -3,18 +3,11 @@
 use super::{failed, move_plans, refused};
 use crate::api::Context;
 use ottla_controller::balance::{Call, Outcome};
-use ottla_metadata::feature::{BALANCING, METADATA_VERSION};
 use ottla_protocol::cluster_admin::AdminResponse;
 use ottla_types::ErrorCode;
 use ottla_types::balance::{Answer, Query};
 
 pub(super) async fn forward(context: &Context, mut call: Call) -> AdminResponse {
-    let level = context.image().feature(METADATA_VERSION);
-    if level < BALANCING {
-        let message =
-            format!("the cluster runs at {METADATA_VERSION} {level}; balancing requires level {BALANCING}");
-        return failed(ErrorCode::UnsupportedVersion, message);
-    }
     // A refusal would tell whether a topic exists.
     if let Call::Query(Query::Weigh { moves, .. }) = &mut call {
         moves.retain(|planned| context.may_describe_topic(&planned.topic));

@@ -2,7 +2,6 @@
 
 use super::refused;
 use crate::api::Context;
-use ottla_metadata::feature::{METADATA_VERSION, MIRRORS};
 use ottla_mirror_core::not_found;
 use ottla_protocol::cluster_admin::AdminResponse;
 use ottla_types::acl::Operation;
@@ -91,15 +90,6 @@ async fn alter(
     action: MirrorAction,
     consent: Option<String>,
 ) -> Result<MirrorResponse, ApiError> {
-    // Below the level, the controller may run a build that cannot decode the request.
-    let level = context.image().feature(METADATA_VERSION);
-    if level < MIRRORS {
-        let message = format!(
-            "the cluster runs at {METADATA_VERSION} {level}; a mirror requires level {MIRRORS}. Once all brokers are \
-             upgraded, run `ottla cluster features --set {METADATA_VERSION}={MIRRORS}`, which cannot be undone."
-        );
-        return Err(ApiError::new(ErrorCode::UnsupportedVersion, message));
-    }
     let audit = context.begin_audit_of("alter mirror", || match &action {
         MirrorAction::Create { config } | MirrorAction::Update { config } => {
             format!(

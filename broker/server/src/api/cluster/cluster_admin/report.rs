@@ -6,7 +6,7 @@ use ottla_metadata::diagnostics::Examples;
 use ottla_node::process::blocking;
 use ottla_protocol::cluster_admin::{BrokerReport, MetadataState, RequestLimit};
 use ottla_replication::replicas::topic_settings::is_cleanup_paused;
-use ottla_types::acl::{Acl, Operation, Resource};
+use ottla_types::acl::{Operation, Resource};
 use ottla_types::topic_key;
 use std::fmt::Display;
 use std::sync::atomic::Ordering;
@@ -72,9 +72,9 @@ pub(super) async fn describe_broker(context: &Context) -> BrokerReport {
     report.tls_problems = broker.authenticator.tls_problems();
     report.listeners_without_signing_keys = broker.authenticator.listeners_without_signing_keys();
     report.listeners_with_stale_signing_keys = broker.authenticator.listeners_with_stale_signing_keys();
-    let examples = |acls: Vec<&Acl>| acls.iter().map(ToString::to_string).collect::<Examples>().to_string();
-    report.dormant_acls = examples(context.image().acls().dormant());
-    report.ineffective_acls = examples(context.image().acls().ineffective());
+    let ineffective: Examples =
+        context.image().acls().ineffective().iter().map(ToString::to_string).collect();
+    report.ineffective_acls = ineffective.to_string();
     let name_if_visible = |topic: &str, name: &dyn Display| {
         if context.may_describe_topic(topic) { name.to_string() } else { "a hidden partition".to_owned() }
     };
