@@ -90,7 +90,7 @@ def test_a_contradictory_setting_stops_the_start(start_broker, bucket, change, r
 @pytest.mark.parametrize(
     ("url", "variable", "advice"),
     [
-        ("s3://bucket", "AWS_PROXY_URL", "no HTTP proxy"),
+        ("s3://bucket", "AWS_PROXY_URL", "from HTTPS_PROXY"),
         ("s3://bucket", "AWS_ALLOW_INVALID_CERTIFICATES", "ottla.tier.ca.file"),
         ("gs://bucket", "GOOGLE_TIMEOUT", "options of its connections"),
         ("az://container@account", "AZURE_ALLOW_HTTP", "ottla.tier.allow.http"),

@@ -2,9 +2,10 @@
 
 use anyhow::{Context, anyhow, bail};
 use ottla_client::{ClientOptions, ClientTls, Login, Mechanism, Password, TlsSettings};
-use ottla_node::config::{JaasFile, JavaOptions, Providers, Sources, parse_properties, read_text};
+use ottla_node::config::{JaasFile, JavaOptions, Providers, Sources};
 use ottla_security::sasl::jaas::JaasConfig;
 use ottla_security::sasl::oauth;
+use ottla_text::{parse_properties, read_properties, read_text};
 use ottla_types::security::SecurityProtocol;
 use ottla_types::settings::broker;
 use std::collections::BTreeMap;
@@ -24,10 +25,10 @@ pub(crate) fn text_of(path: &Path) -> Result<String, String> {
     static PIPES: Mutex<BTreeMap<PathBuf, Result<String, String>>> = Mutex::new(BTreeMap::new());
     let is_pipe = path.metadata().is_ok_and(|metadata| !metadata.is_file());
     if !is_pipe {
-        return read_text(path);
+        return read_properties(path);
     }
     let mut pipes = PIPES.lock().unwrap_or_else(PoisonError::into_inner);
-    pipes.entry(path.to_owned()).or_insert_with(|| read_text(path)).clone()
+    pipes.entry(path.to_owned()).or_insert_with(|| read_properties(path)).clone()
 }
 
 /// Parses a file, and resolves the placeholders in the values of the keys that are used.

@@ -1,27 +1,20 @@
-//! A minimal HTTP/1.1 server for probes and metrics.
-//!
-//! Invariant: idle or slow connections cannot lock out a probe. At the connection limit, the server evicts
-//! the oldest connection of the address that holds the most, instead of queueing the new one.
-
-use std::convert::Infallible;
-use std::net::IpAddr;
-use std::time::Duration;
+//! The HTTP listener for probes and metrics.
 
 use http_body_util::Full;
 use hyper::body::{Bytes, Incoming};
 use hyper::header::{CONTENT_TYPE, HeaderValue};
-use hyper::server::conn::http1;
-use hyper::service::service_fn;
 use hyper::{Request, Response, StatusCode};
-use hyper_util::rt::{TokioIo, TokioTimer};
+use ottla_http::server::{Ends, Server};
+use std::time::Duration;
 use tokio::net::TcpListener;
-use tokio::task::JoinHandle;
 
-const MAX_CONNECTIONS: usize = 48;
-const MAX_HEADER_BYTES: usize = 32 << 10;
-const HEADER_TIMEOUT: Duration = Duration::from_secs(10);
-const MAX_CONNECTION_AGE: Duration = Duration::from_secs(300);
-const ACCEPT_BACKOFF: Duration = Duration::from_millis(100);
+const SERVER: Server = Server {
+    max_connections: 48,
+    max_header_bytes: 32 << 10,
+    receive_timeout: Duration::from_secs(10),
+    max_connection_age: Duration::from_secs(270),
+    closing_timeout: Duration::from_secs(30),
+};
 
 pub type HttpResponse = Response<Full<Bytes>>;
 
@@ -39,53 +32,13 @@ where
     H: Fn(Request<Incoming>, Peer) -> F + Clone + Send + 'static,
     F: Future<Output = HttpResponse> + Send + 'static,
 {
-    let mut builder = http1::Builder::new();
-    builder.timer(TokioTimer::new()).max_buf_size(MAX_HEADER_BYTES).header_read_timeout(HEADER_TIMEOUT);
-    let mut connections = Vec::new();
-    loop {
-        let accepted = listener.accept().await;
-        let Ok((stream, address)) =
-            accepted.inspect_err(|error| tracing::debug!(%error, "HTTP accept failed"))
-        else {
-            // The usual cause is a lack of file descriptors, so retrying immediately would spin.
-            tokio::time::sleep(ACCEPT_BACKOFF).await;
-            continue;
-        };
-        evict_if_full(&mut connections, MAX_CONNECTIONS);
-
+    let spawn = move |stream, Ends { peer, local }| {
         // Sidecar proxies forward remote clients from other loopback addresses, such as 127.0.0.6.
-        let ip = address.ip();
-        let is_local =
-            ip.to_canonical().is_loopback() && stream.local_addr().is_ok_and(|local| local.ip() == ip);
-        let peer = if is_local { Peer::Local } else { Peer::Remote };
+        let peer = if local.is_loopback() && peer.ip() == local { Peer::Local } else { Peer::Remote };
         let handler = handler.clone();
-        let service = service_fn(move |request| {
-            let response = handler(request, peer);
-            async { Ok::<_, Infallible>(response.await) }
-        });
-        let connection = builder.serve_connection(TokioIo::new(stream), service);
-        let task = tokio::spawn(async move {
-            if let Ok(Err(error)) = tokio::time::timeout(MAX_CONNECTION_AGE, connection).await {
-                tracing::debug!(%error, "HTTP connection failed");
-            }
-        });
-        connections.push((ip, task));
-        // Let a probe run before a flood of new connections can evict it.
-        tokio::task::yield_now().await;
-    }
-}
-
-/// Makes room for one more of the connections, which are listed oldest first.
-pub fn evict_if_full(connections: &mut Vec<(IpAddr, JoinHandle<()>)>, limit: usize) {
-    connections.retain(|(_, task)| !task.is_finished());
-    let from_same_ip =
-        |index: &usize| connections.iter().filter(|(ip, _)| *ip == connections[*index].0).count();
-    // `max_by_key` returns the last maximum, which in reverse order is the oldest connection.
-    if connections.len() >= limit
-        && let Some(oldest) = (0..connections.len()).rev().max_by_key(from_same_ip)
-    {
-        connections.remove(oldest).1.abort();
-    }
+        tokio::spawn(SERVER.respond(Box::new(stream), move |request| handler(request, peer)))
+    };
+    SERVER.accept(listener, spawn).await;
 }
 
 pub fn text(status: StatusCode, body: impl Into<Bytes>) -> HttpResponse {
@@ -116,7 +69,7 @@ mod tests {
         let address = listener.local_addr().unwrap();
         tokio::spawn(serve(listener, |_, peer| async move { text(StatusCode::OK, format!("{peer:?}")) }));
         let mut idle = Vec::new();
-        for _ in 0..MAX_CONNECTIONS {
+        for _ in 0..SERVER.max_connections {
             idle.push(TcpStream::connect(address).await.unwrap());
         }
         let get = async |stream: &mut TcpStream| {

@@ -5,7 +5,7 @@ use crate::source::{Language, MAX_SOURCE_BYTES, Reference};
 use crate::worker::Worker;
 use crate::{Result, Source, protobuf};
 use ottla_decode::{Schema, SchemaFile, Side};
-use std::io::{self, Read};
+use std::io::{self,};
 use std::path::{Path, PathBuf};
 
 /// A schema file, and the Protobuf message in it unless that is the first.
@@ -93,11 +93,5 @@ fn imports(text: &str) -> Vec<String> {
 }
 
 pub(crate) fn read_text(path: &Path) -> io::Result<String> {
-    let mut text = String::new();
-    if std::fs::File::open(path)?.take(MAX_SOURCE_BYTES as u64 + 1).read_to_string(&mut text)?
-        > MAX_SOURCE_BYTES
-    {
-        return Err(io::Error::other("it is larger than 1 MiB"));
-    }
-    Ok(text.trim_start_matches('\u{feff}').to_owned())
+    ottla_text::read(path, MAX_SOURCE_BYTES)
 }

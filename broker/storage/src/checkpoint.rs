@@ -131,14 +131,13 @@ pub fn format_properties(properties: &BTreeMap<String, String>) -> String {
     text
 }
 
-/// Parses the plain `key=value` lines of a Java properties file.
+/// The properties of a file that a broker has written. The caller misses the key of a malformed line.
 #[must_use]
 pub fn parse_properties(text: &str) -> BTreeMap<String, String> {
-    text.lines()
-        .map(str::trim)
-        .filter(|line| !line.is_empty() && !line.starts_with(['#', '!']))
-        .filter_map(|line| line.split_once('='))
-        .map(|(key, value)| (key.trim().to_owned(), value.trim().to_owned()))
+    ottla_text::parse_each(text)
+        .into_iter()
+        .flatten()
+        .map(|property| (property.key, property.value))
         .collect()
 }
 

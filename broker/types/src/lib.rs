@@ -6,6 +6,7 @@ pub mod acl;
 mod api_error;
 pub mod backoff;
 pub mod balance;
+mod base_url;
 mod error_code;
 pub mod fail_point;
 mod ids;

@@ -57,28 +57,11 @@ pub fn is_name(text: &str) -> bool {
 
 /// Checks an `ottla.tier.endpoint`. The error is like that of [`BucketUrl::parse`].
 pub fn check_endpoint(text: &str, allows_http: bool) -> Result<(), &'static str> {
-    const FORM: &str = "must be https://HOST, with an optional port and path";
-    let rest = match text.split_once("://") {
-        Some(("http", _)) if !allows_http => {
-            return Err("must use HTTPS, unless plain HTTP is explicitly allowed");
-        }
-        Some(("http" | "https", rest)) => rest,
-        _ => return Err(FORM),
-    };
-    let mut parts = rest.trim_end_matches('/').split('/');
-    let address = parts.next().unwrap_or_default();
-    let host = address
-        .rsplit_once(':')
-        .filter(|(_, port)| port.parse::<u16>().is_ok())
-        .map_or(address, |(host, _)| host);
-    let ends_in_number =
-        host.rsplit('.').next().is_some_and(|last| last.bytes().all(|byte| byte.is_ascii_digit()));
-    let is_host = match host.strip_prefix('[').and_then(|host| host.strip_suffix(']')) {
-        Some(inner) => inner.parse::<std::net::Ipv6Addr>().is_ok(),
-        None if ends_in_number => host.parse::<std::net::Ipv4Addr>().is_ok(),
-        None => is_name(host),
-    };
-    if is_host && parts.all(is_name) { Ok(()) } else { Err(FORM) }
+    let url = crate::base_url::parse(text).ok_or("must be https://HOST, with an optional port and path")?;
+    if url.scheme() == "http" && !allows_http {
+        return Err("must use HTTPS, unless plain HTTP is explicitly allowed");
+    }
+    Ok(())
 }
 
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]

@@ -4,20 +4,17 @@
 //! starting, because the other mechanisms and listeners work without it.
 
 use arc_swap::ArcSwapOption;
-use bytes::Bytes;
-use http_body_util::{BodyExt, Empty, Limited};
+use http_body_util::Empty;
 use hyper::Request;
-use hyper::header::{ACCEPT, AUTHORIZATION, HeaderValue, USER_AGENT};
-use hyper_util::client::legacy::Client;
-use hyper_util::client::legacy::connect::proxy::Tunnel;
-use hyper_util::client::legacy::connect::{Connect, HttpConnector};
-use hyper_util::rt::TokioExecutor;
-use ottla_node::config::{JwksEndpoint, OAuthConfig, read_text};
+use hyper::header::{ACCEPT, AUTHORIZATION, HeaderValue};
+use ottla_http::{Client, Proxy};
+use ottla_node::config::{JwksEndpoint, OAuthConfig};
 use ottla_node::network::RepeatLimit;
 use ottla_node::process::clock::Clock;
 use ottla_security::sasl::FailureReason;
 use ottla_security::sasl::oauth::{JwtValidator, KeySet, UnknownKeys};
 use ottla_security::tls::{ClientTls, TlsSettings};
+use ottla_text::read_text;
 use ottla_types::backoff::Backoff;
 use std::error::Error;
 use std::io;
@@ -200,9 +197,7 @@ async fn fetch(
     config: OAuthConfig,
     last_usable: Arc<ArcSwapOption<ClientTls>>,
 ) -> Result<KeySet, FetchError> {
-    let mut request = Request::builder()
-        .header(USER_AGENT, concat!("ottla/", env!("CARGO_PKG_VERSION")))
-        .header(ACCEPT, "application/json, application/jwk-set+json, */*");
+    let mut request = Request::builder().header(ACCEPT, "application/json, application/jwk-set+json, */*");
     // The token is read each time, because the kubelet replaces it before it expires.
     if let Some(path) = config.token_file {
         request =
@@ -210,36 +205,21 @@ async fn fetch(
     }
     match config.endpoint {
         JwksEndpoint::File(path) => ottla_runtime::spawn_blocking(move || read_key_set(&path)).await?,
-        JwksEndpoint::Loopback(uri) => get(HttpConnector::new(), request.uri(uri)).await,
+        JwksEndpoint::Loopback(uri) => get(Client::new(None, Proxy::None), request.uri(uri)).await,
         JwksEndpoint::Https { uri, tls, proxy } => {
             // The trust store is read each time, so that it can change without a restart.
             let tls = ottla_runtime::spawn_blocking(move || load_trust(&tls, &last_usable)).await??;
-            let connector =
-                hyper_rustls::HttpsConnectorBuilder::new().with_tls_config((*tls.config()).clone());
-            let connector = connector.https_only().enable_http1();
-            let Some(proxy) = proxy else { return get(connector.build(), request.uri(uri)).await };
-            let mut tunnel = Tunnel::new(proxy.address, HttpConnector::new());
-            if let Some(authorization) = proxy.authorization {
-                tunnel = tunnel.with_auth(authorization);
-            }
-            get(connector.wrap_connector(tunnel), request.uri(uri)).await
+            get(Client::new(Some((*tls.config()).clone()), *proxy), request.uri(uri)).await
         }
     }
 }
 
-/// Redirects are not followed, so that the endpoint cannot send the broker to other hosts.
-async fn get(
-    connector: impl Connect + Clone + Send + Sync + 'static,
-    request: hyper::http::request::Builder,
-) -> Result<KeySet, FetchError> {
-    let response = Client::builder(TokioExecutor::new())
-        .build::<_, Empty<Bytes>>(connector)
-        .request(request.body(Empty::new())?)
-        .await?;
+async fn get(client: Client, request: hyper::http::request::Builder) -> Result<KeySet, FetchError> {
+    let response = client.send(request.body(Empty::new())?).await?;
     if !response.status().is_success() {
         return Err(format!("the endpoint responded with {}", response.status()).into());
     }
-    Ok(KeySet::parse(&Limited::new(response.into_body(), DOCUMENT_BYTES).collect().await?.to_bytes())?)
+    Ok(KeySet::parse(&ottla_http::read_body(response.into_body(), DOCUMENT_BYTES).await?)?)
 }
 
 fn read_key_set(path: &Path) -> Result<KeySet, FetchError> {

@@ -2,10 +2,12 @@
 //!
 //! The console is the crate `ottla-console`. It has no other access to the cluster, and so no rights of its own.
 
+mod http;
 mod listings;
 pub mod peer;
 pub mod sessions;
 
+pub use http::HttpConnection;
 pub use listings::{Listing, PageMemory};
 pub use sessions::SESSION_LIFETIME_MS;
 
@@ -88,7 +90,7 @@ impl Gateway {
     }
 
     /// The principal of a verified client certificate. One that maps to none is audited and ignored.
-    pub fn principal_of_certificate(&self, tls: &rustls::CommonState, peer: SocketAddr) -> Option<Principal> {
+    fn principal_of_certificate(&self, tls: &rustls::CommonState, peer: SocketAddr) -> Option<Principal> {
         self.tls
             .as_ref()?
             .principal_of(tls)
@@ -97,7 +99,7 @@ impl Gateway {
     }
 
     /// Returns a future that resolves once the certificate of this connection is revoked.
-    pub fn revocation(&self, tls: &rustls::CommonState) -> std::io::Result<impl Future<Output = ()> + use<>> {
+    fn revocation(&self, tls: &rustls::CommonState) -> std::io::Result<impl Future<Output = ()> + use<>> {
         const INTERVAL: std::time::Duration = std::time::Duration::from_millis(250);
         let certificate =
             self.tls.as_ref().map(|listener| listener.certificate_of(tls)).transpose()?.flatten();
@@ -110,7 +112,7 @@ impl Gateway {
         })
     }
 
-    pub fn certificate_refused(&self, peer: SocketAddr, reason: &str) {
+    fn certificate_refused(&self, peer: SocketAddr, reason: &str) {
         self.authenticator.certificate_refused(&ConnectionInfo::new(0, peer, CONSOLE.into()), reason);
     }
 

@@ -1,10 +1,11 @@
 //! Finds and reads the JAAS file that Java takes from the system property `java.security.auth.login.config`.
 
+use super::JavaOptions;
 use super::providers::{Providers, substitute};
-use super::{JavaOptions, read_text};
 use ottla_security::sasl::Password;
 use ottla_security::sasl::jaas::JaasConfig;
 use ottla_security::sasl::oauth::file_path;
+use ottla_text::read_text;
 use std::collections::BTreeMap;
 
 pub(super) const LOGIN_CONFIG: &str = "java.security.auth.login.config";

@@ -4,8 +4,9 @@
 
 use super::jaas_file::LOGIN_CONFIG;
 use super::java_options::{JavaOption, JavaOptions};
-use super::{BrokerConfig, ConfigErrors, ConfigProblem, JwksEndpoint, OAuthConfig, Origin, read_text};
+use super::{BrokerConfig, ConfigErrors, ConfigProblem, JwksEndpoint, OAuthConfig, Origin};
 use ottla_security::tls::REVOCATION_LISTS;
+use ottla_text::read_text;
 
 const CHECK_REVOCATION: &str = "com.sun.net.ssl.checkRevocation";
 const TRUST_STORE: &str = "javax.net.ssl.trustStore";
@@ -47,7 +48,7 @@ const REPLACEMENTS: &[(&[&str], &str)] = &[
     ),
     (
         &["-Dhttp.proxy", "-Dhttps.proxy", "-Dhttp.nonProxy", "-DsocksProxy", "-Djava.net.useSystemProxies"],
-        "only an https: JWKS endpoint is reached through a proxy, that of ottla.oauthbearer.jwks.proxy.url",
+        "set HTTPS_PROXY, or ottla.oauthbearer.jwks.proxy.url for the JWKS endpoint alone",
     ),
     (
         &["-Dorg.apache.kafka.sasl.oauthbearer.allowed."],

@@ -1,7 +1,7 @@
 //! Reads the options that Kafka's scripts and the JVM take from the environment.
 
 use super::providers::Providers;
-use super::read_text;
+use ottla_text::read_text;
 
 /// In ascending order of precedence.
 pub(super) const VARIABLES: [&str; 10] = [

@@ -6,6 +6,7 @@ use super::listener_settings::ListenerSettings;
 use base64::prelude::{BASE64_STANDARD, Engine};
 use hyper::Uri;
 use hyper::header::HeaderValue;
+use ottla_http::Proxy;
 use ottla_security::tls::matches_wildcards;
 
 pub(super) const URL: &str = "ottla.oauthbearer.jwks.proxy.url";
@@ -19,36 +20,25 @@ pub(super) const JAVA_PROPERTIES: [&str; 3] = [JAVA_HOST, JAVA_PORT, JAVA_EXCEPT
 /// Java also reaches these hosts directly, unless its exceptions are set to nothing.
 const LOOPBACK_HOSTS: &str = "localhost|127.*|[::1]";
 
-/// The proxy only passes the TLS connection through, so it cannot change the keys.
-#[derive(Debug, Clone)]
-pub struct JwksProxy {
-    pub address: Uri,
-    /// The value of `Proxy-Authorization`, which debug output hides.
-    pub authorization: Option<HeaderValue>,
-}
-
-impl JwksProxy {
-    /// Returns `None` if `endpoint` is reached directly.
-    pub(super) fn parse(
-        settings: &ListenerSettings<'_>,
-        java: &JavaOptions,
-        endpoint: &Uri,
-    ) -> Result<Option<Self>, ConfigError> {
-        let malformed =
-            || settings.problem(URL, format!("must be http://HOST:PORT; a login belongs in {CREDENTIALS}"));
-        let address = match settings.explicit_value(URL) {
-            Some("") => None,
-            Some(url) => Some(address(url).ok_or_else(malformed)?),
-            None => of_java(java, endpoint)?,
-        };
-        let credentials = settings.explicit_value(CREDENTIALS).filter(|credentials| !credentials.is_empty());
-        let authorization = credentials.map(|credentials| {
-            basic_authorization(credentials)
-                .ok_or_else(|| settings.problem(CREDENTIALS, "must be USER:PASSWORD"))
-        });
-        let authorization = authorization.transpose()?;
-        Ok(address.map(|address| Self { address, authorization }))
-    }
+pub(super) fn parse(
+    settings: &ListenerSettings<'_>,
+    java: &JavaOptions,
+    endpoint: &Uri,
+) -> Result<Proxy, ConfigError> {
+    let malformed =
+        || settings.problem(URL, format!("must be http://HOST:PORT; a login belongs in {CREDENTIALS}"));
+    let address = match settings.explicit_value(URL) {
+        Some("") => None,
+        Some(url) => Some(address(url).ok_or_else(malformed)?),
+        None if java.find(JAVA_HOST).is_some() => of_java(java, endpoint)?,
+        None => return Ok(Proxy::OfEnvironment),
+    };
+    let credentials = settings.explicit_value(CREDENTIALS).filter(|credentials| !credentials.is_empty());
+    let authorization = credentials.map(|credentials| {
+        basic_authorization(credentials).ok_or_else(|| settings.problem(CREDENTIALS, "must be USER:PASSWORD"))
+    });
+    let authorization = authorization.transpose()?;
+    Ok(address.map_or(Proxy::None, |address| Proxy::At { address, authorization }))
 }
 
 fn address(url: &str) -> Option<Uri> {

@@ -2,9 +2,9 @@
 
 use super::environment::{EnvironmentName, setting_of_variable};
 use super::error::{ConfigErrors, ConfigProblem, HIDDEN, Origin};
-use super::properties::parse_each;
 use super::providers::{Providers, is_provider_key};
-use super::{RawSettings, Sources, former, images, java_options, keys, read_text};
+use super::{RawSettings, Sources, former, images, java_options, keys};
+use ottla_text::{parse_each, read_properties};
 use ottla_types::settings::broker::LISTENER_PREFIX;
 use std::path::Path;
 
@@ -56,7 +56,7 @@ impl Loader {
         let at = |line| Origin::File { path: path.to_owned(), line };
         let text = self
             .errors
-            .note(read_text(path).map_err(|reason| ConfigProblem::Unreadable { reason }.at(&at(1))));
+            .note(read_properties(path).map_err(|reason| ConfigProblem::Unreadable { reason }.at(&at(1))));
         self.lacks_listeners |= text.is_none();
         for property in parse_each(&text.unwrap_or_default()) {
             match property {

@@ -15,7 +15,8 @@ use super::error::ConfigError;
 use super::listener_settings::ListenerSettings;
 use super::sasl::JAAS;
 use super::settings::RawSettings;
-use super::{JavaOptions, JwksProxy, jwks_proxy};
+use super::{JavaOptions, jwks_proxy};
+use ottla_http::Proxy;
 
 const URL: &str = "sasl.oauthbearer.jwks.endpoint.url";
 const ISSUER: &str = "sasl.oauthbearer.expected.issuer";
@@ -48,7 +49,7 @@ pub enum JwksEndpoint {
     Https {
         uri: Uri,
         tls: Box<TlsSettings>,
-        proxy: Option<Box<JwksProxy>>,
+        proxy: Box<Proxy>,
     },
     /// Plain HTTP is safe only on the loopback interface, as to a sidecar.
     Loopback(Uri),
@@ -131,7 +132,7 @@ fn endpoint(
             if settings.explicit_value(jwks_proxy::URL).is_none() {
                 java_properties.extend(jwks_proxy::JAVA_PROPERTIES);
             }
-            let proxy = JwksProxy::parse(settings, java, &uri)?.map(Box::new);
+            let proxy = Box::new(jwks_proxy::parse(settings, java, &uri)?);
             Ok(JwksEndpoint::Https { uri, tls: Box::new(tls), proxy })
         }
         Ok(uri) if uri.scheme_str() == Some("http") && uri.host().is_some_and(is_loopback) => {

@@ -4,6 +4,7 @@ use super::listener_settings::is_console_mechanisms;
 use super::listener_settings::{has_ignored_prefix, is_same_name};
 use super::{BrokerConfig, ConfigErrors, JwksEndpoint, NodeRole};
 use crate::network::delegation::CONSOLE;
+use ottla_http::Proxy;
 use ottla_security::tls::REVOCATION_LISTS;
 use ottla_types::security::SecurityProtocol;
 use ottla_types::settings::Effect;
@@ -180,7 +181,7 @@ impl BrokerConfig {
 
     fn has_jwks_proxy(&self) -> bool {
         let mut providers = self.sasl.listeners.values().flat_map(|listener| &listener.oauth);
-        providers.any(|provider| matches!(provider.endpoint, JwksEndpoint::Https { proxy: Some(_), .. }))
+        providers.any(|provider| matches!(&provider.endpoint, JwksEndpoint::Https { proxy, .. } if matches!(**proxy, Proxy::At { .. })))
     }
 
     fn is_quorum_weaker_than_asked(&self) -> bool {

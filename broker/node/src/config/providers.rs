@@ -3,7 +3,7 @@
 //! As in Kafka, `config.providers` lists the names, and `config.providers.<name>.class` selects each provider.
 //! Unlike in Kafka, a placeholder that cannot be resolved is an error, so its text never becomes a password.
 
-use super::{parse_properties, read_text};
+use ottla_text::{parse_properties, read_properties, read_text};
 use regex::Regex;
 use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
@@ -114,8 +114,8 @@ impl Providers {
             }
             _ if path == "" => return Err("expected a path and a key, separated by a colon".to_owned()),
             Provider::File { allowed } => {
-                let properties =
-                    parse_properties(&read_within(path, allowed)?).map_err(|error| error.to_string())?;
+                let properties = parse_properties(&read_properties(within(path, allowed)?)?)
+                    .map_err(|error| error.to_string())?;
                 properties
                     .into_iter()
                     .rfind(|property| property.key == key)
@@ -125,7 +125,7 @@ impl Providers {
             Provider::Directory { .. } if key.contains('/') => {
                 return Err("the key must be a file name".to_owned());
             }
-            Provider::Directory { allowed } => read_within(&path.join(key), allowed)?,
+            Provider::Directory { allowed } => read_text(within(&path.join(key), allowed)?)?,
         };
         // `echo` and editors end a secret with a line break.
         Ok(value.trim_end_matches(['\r', '\n']).to_owned())
@@ -160,12 +160,12 @@ fn list(value: Option<&String>) -> impl Iterator<Item = &str> {
     value.into_iter().flat_map(|value| value.split(',')).map(str::trim).filter(|item| !item.is_empty())
 }
 
-fn read_within(path: &Path, allowed: &[PathBuf]) -> Result<String, String> {
+fn within<'a>(path: &'a Path, allowed: &[PathBuf]) -> Result<&'a Path, String> {
     let is_allowed = |real: PathBuf| {
         allowed.iter().any(|root| root.canonicalize().is_ok_and(|root| real.starts_with(root)))
     };
     if allowed.is_empty() || path.canonicalize().is_ok_and(is_allowed) {
-        read_text(path)
+        Ok(path)
     } else {
         Err("there is no such file within allowed.paths".to_owned())
     }

@@ -1,5 +1,6 @@
 //! The SASL settings of each listener and mechanism, and the login with which this broker connects to others.
 
+use ottla_text::{parse_properties, read_properties};
 use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
@@ -11,14 +12,13 @@ use ottla_types::security::{Principal, SecurityProtocol};
 use ottla_types::settings::broker::lookup_prefixed;
 use ottla_types::{BrokerId, broker_key};
 
+use super::JaasFile;
 use super::error::{ConfigError, ConfigErrors};
 use super::listener_roles::controller_names;
 use super::listener_settings::{ListenerSettings, is_same_name};
 use super::oauth::OAuthConfig;
-use super::properties::parse_properties;
 use super::settings::RawSettings;
 use super::topology::Topology;
-use super::{JaasFile, read_text};
 use crate::network::SaslLimits;
 
 pub(super) const JAAS: &str = "sasl.jaas.config";
@@ -270,7 +270,7 @@ fn bootstrap_users(settings: &RawSettings) -> Result<BTreeMap<String, Password>,
     let problem = |reason: String| settings.problem(BOOTSTRAP_USERS, reason);
     let text = match settings.text(BOOTSTRAP_USERS) {
         "" => return Ok(BTreeMap::new()),
-        path => read_text(path.as_ref()).map_err(problem)?,
+        path => read_properties(path.as_ref()).map_err(problem)?,
     };
     let users =
         parse_properties(&text).map_err(|error| problem(format!("line {}: {}", error.line, error.reason)))?;

@@ -1,16 +1,13 @@
-//! Sends requests to the servers of a registry. Redirects are not followed, so no other host is ever contacted.
+//! Sends requests to the servers of a registry.
 
 use super::credentials::{Access, Credentials};
 use crate::brief;
 use crate::source::{MAX_SOURCE_BYTES, TOO_LARGE};
 use bytes::Bytes;
-use http_body_util::{BodyExt, Empty, LengthLimitError, Limited};
-use hyper::header::{ACCEPT, AUTHORIZATION, USER_AGENT};
+use http_body_util::{Empty, LengthLimitError};
+use hyper::header::{ACCEPT, AUTHORIZATION};
 use hyper::{Request, StatusCode};
-use hyper_rustls::{HttpsConnector, HttpsConnectorBuilder};
-use hyper_util::client::legacy::Client;
-use hyper_util::client::legacy::connect::HttpConnector;
-use hyper_util::rt::TokioExecutor;
+use ottla_http::{Client, Proxy};
 use ottla_security::tls::ClientTls;
 use std::error::Error;
 use std::fmt;
@@ -59,9 +56,7 @@ pub(super) struct Servers {
 pub(super) struct Session<'a> {
     servers: &'a mut Servers,
     credentials: Credentials,
-    plain: Client<HttpConnector, Empty<Bytes>>,
-    /// `None` unless a URL needs it, because a host may have no CAs.
-    secure: Option<Client<HttpsConnector<HttpConnector>, Empty<Bytes>>>,
+    client: Client,
     began: Instant,
     bytes_left: usize,
 }
@@ -77,6 +72,7 @@ impl Servers {
             return Err(Failure::Unavailable(cause.clone()));
         }
         let access = self.access.clone();
+        // A host without an HTTPS registry may have no CAs.
         let needs_tls = self.urls.iter().any(|url| url.starts_with("https:"));
         let loaded = tokio::task::spawn_blocking(move || {
             let credentials = access.read()?;
@@ -86,17 +82,11 @@ impl Servers {
         let (credentials, tls) = loaded.await.map_err(brief).flatten().map_err(|error| {
             Failure::Unavailable(format!("the credentials for the registry are unusable: {error}"))
         })?;
-        let builder = Client::builder(TokioExecutor::new());
-        let secure = tls.map(|tls| {
-            let connector = HttpsConnectorBuilder::new().with_tls_config((*tls.config()).clone());
-            builder.build(connector.https_only().enable_http1().build())
-        });
-        let plain = builder.build(HttpConnector::new());
+        let client = Client::new(tls.map(|tls| (*tls.config()).clone()), Proxy::OfEnvironment);
         Ok(Session {
             servers: self,
             credentials,
-            plain,
-            secure,
+            client,
             began: Instant::now(),
             bytes_left: MAX_SOURCE_BYTES,
         })
@@ -142,18 +132,13 @@ impl Session<'_> {
         path: &str,
     ) -> Result<(StatusCode, Bytes), Box<dyn Error + Send + Sync>> {
         let mut request = Request::get(format!("{url}{path}"))
-            .header(USER_AGENT, concat!("ottla/", env!("CARGO_PKG_VERSION")))
             .header(ACCEPT, "application/vnd.schemaregistry.v1+json, application/json");
         if let Some(authorization) = &self.credentials.authorization {
             request = request.header(AUTHORIZATION, authorization);
         }
-        let request = request.body(Empty::new())?;
-        let response = match &self.secure {
-            Some(secure) if url.starts_with("https:") => secure.request(request).await?,
-            _ => self.plain.request(request).await?,
-        };
+        let response = self.client.send(request.body(Empty::new())?).await?;
         let status = response.status();
-        Ok((status, Limited::new(response.into_body(), self.bytes_left).collect().await?.to_bytes()))
+        Ok((status, ottla_http::read_body(response.into_body(), self.bytes_left).await?))
     }
 }
 

@@ -13,6 +13,7 @@ use std::time::Duration;
 
 /// How long the start of a broker waits for the rack file.
 const RACK_FILE_TIMEOUT: Duration = Duration::from_secs(5);
+const MAX_FILE_BYTES: usize = 1 << 20;
 const POLL_INTERVAL: Duration = Duration::from_millis(200);
 const CACHE_FILE: &str = "rack";
 
@@ -67,7 +68,7 @@ async fn await_rack(file: &Path) -> String {
 
 fn read_rack_file(file: &Path) -> io::Result<Option<String>> {
     // The rack file is configuration on a read-only mount, whereas `Disk` opens files for writing.
-    match std::fs::read_to_string(file) {
+    match ottla_text::read(file, MAX_FILE_BYTES) {
         Ok(text) => Ok(first_line(&text)),
         Err(error) if error.kind() == io::ErrorKind::NotFound => Ok(None),
         Err(error) => {

@@ -9,6 +9,7 @@ use crate::topics::Topics;
 use ottla_coordinator_core::{Alphabet, Pattern, PatternError};
 use ottla_types::TimestampMs;
 use std::collections::BTreeSet;
+use std::hash::Hasher;
 use std::sync::Arc;
 
 /// The minimum interval between re-evaluations of expressions after topics have changed.
@@ -107,7 +108,7 @@ fn is_expired(known: &RegexValue, ctx: &HandlerContext<'_>) -> bool {
 /// Hashes the ids, names, partition counts and racks of the subscribed topics (KIP-1101). Returns 0 if none
 /// of them exists.
 pub(super) fn metadata_hash(group: &Group, topics: &dyn Topics) -> i64 {
-    let mut hash = Fnv::new();
+    let mut hash = Fnv::default();
     let mut any = false;
     for topic in group.subscribed_topics().into_iter().filter_map(|name| topics.by_name(name)) {
         any = true;
@@ -125,22 +126,18 @@ pub(super) fn metadata_hash(group: &Group, topics: &dyn Topics) -> i64 {
 }
 
 /// An FNV-1a hasher. The hash is persisted, so every broker must compute the same value.
-struct Fnv(u64);
+#[derive(Default)]
+struct Fnv(fnv::FnvHasher);
 
 impl Fnv {
-    const fn new() -> Self {
-        Self(0xcbf2_9ce4_8422_2325)
-    }
-
     fn add(&mut self, bytes: &[u8]) {
         // The length prefix keeps field boundaries unambiguous.
-        for byte in bytes.len().to_be_bytes().iter().chain(bytes) {
-            self.0 = (self.0 ^ u64::from(*byte)).wrapping_mul(0x0100_0000_01b3);
-        }
+        self.0.write(&bytes.len().to_be_bytes());
+        self.0.write(bytes);
     }
 
     /// Never 0, which means "not computed".
-    const fn finish(&self) -> i64 {
-        if self.0 == 0 { 1 } else { self.0.cast_signed() }
+    fn finish(&self) -> i64 {
+        self.0.finish().max(1).cast_signed()
     }
 }

@@ -6,8 +6,9 @@ mod bitnami;
 
 use super::error::{ConfigError, ConfigErrors, ConfigProblem, Origin};
 use super::former::ZOOKEEPER;
-use super::{RawSettings, listener, log_dirs, read_text};
+use super::{RawSettings, listener, log_dirs};
 use ottla_storage::{FsDisk, MetaProperties};
+use ottla_text::read_properties;
 use std::path::Path;
 
 const CLUSTER_IDS: [&str; 3] = ["KAFKA_CLUSTER_ID", "KAFKA_KRAFT_CLUSTER_ID", "CLUSTER_ID"];
@@ -40,7 +41,7 @@ fn variable(settings: &RawSettings, name: &str) -> Option<(String, Origin)> {
 }
 
 fn read(path: &Path, origin: &Origin) -> Result<String, ConfigError> {
-    let text = read_text(path).map_err(|reason| ConfigProblem::Unreadable { reason }.at(origin))?;
+    let text = read_properties(path).map_err(|reason| ConfigProblem::Unreadable { reason }.at(origin))?;
     Ok(text.trim_ascii().to_owned())
 }
 

@@ -147,7 +147,7 @@ fn refuse_http_option(name: &str, prefix: &str) -> Result<(), String> {
         None => return Ok(()),
         Some(ClientConfigKey::AllowHttp) => "use ottla.tier.allow.http instead",
         Some(ClientConfigKey::AllowInvalidCertificates) => "use ottla.tier.ca.file instead",
-        Some(_) => "the broker uses no HTTP proxy, and chooses the options of its connections itself",
+        Some(_) => "the broker takes its proxy from HTTPS_PROXY, and chooses the other options itself",
     };
     Err(format!("{name} is not supported: {advice}"))
 }

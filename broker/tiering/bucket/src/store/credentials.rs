@@ -3,14 +3,13 @@
 use super::Options;
 use std::collections::BTreeMap;
 use std::fmt;
-use std::io::Read;
 use std::path::Path;
 
 const PREFIXES: [&str; 3] = ["AWS_", "GOOGLE_", "AZURE_"];
 const SECRET_WORDS: [&str; 3] = ["KEY", "SECRET", "TOKEN"];
 /// A shorter value would also match ordinary words.
 const MIN_SECRET_CHARS: usize = 6;
-const MAX_FILE_BYTES: u64 = 1 << 20;
+const MAX_FILE_BYTES: usize = 1 << 20;
 const MAX_MESSAGE_CHARS: usize = 600;
 
 #[derive(PartialEq, Eq)]
@@ -78,12 +77,6 @@ fn read_dir(dir: &Path) -> Result<BTreeMap<String, String>, String> {
 }
 
 fn read_file(path: &Path) -> Result<String, String> {
-    let mut text = String::new();
-    let read =
-        std::fs::File::open(path).and_then(|file| file.take(MAX_FILE_BYTES + 1).read_to_string(&mut text));
-    match read {
-        Ok(bytes) if bytes as u64 > MAX_FILE_BYTES => Err(format!("{} is larger than 1 MiB", path.display())),
-        Ok(_) => Ok(text.trim_start_matches('\u{feff}').trim().to_owned()),
-        Err(error) => Err(format!("cannot read {}: {error}", path.display())),
-    }
+    let text = ottla_text::read(path, MAX_FILE_BYTES);
+    Ok(text.map_err(|error| format!("cannot read {}: {error}", path.display()))?.trim().to_owned())
 }

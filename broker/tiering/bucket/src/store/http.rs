@@ -1,38 +1,28 @@
-//! The HTTP client behind `object_store`, on the libraries that the broker has anyway. It follows no redirect.
+//! Gives `object_store` the broker's HTTP client.
 
 use async_trait::async_trait;
-use bytes::Bytes;
-use http_body_util::{BodyExt, Limited};
+use http_body_util::BodyExt;
 use hyper::body::Incoming;
-use hyper::header::{HeaderValue, USER_AGENT};
-use hyper_rustls::{HttpsConnector, HttpsConnectorBuilder};
-use hyper_util::client::legacy::{Client, connect};
-use hyper_util::rt::{TokioExecutor, TokioTimer};
 use object_store::client::{
     HttpClient, HttpConnector, HttpError, HttpErrorKind, HttpRequest, HttpRequestBody, HttpResponse,
     HttpResponseBody, HttpService,
 };
 use object_store::{ClientConfigKey, ClientOptions};
+use ottla_http::{Client, Proxy};
+use rustls::RootCertStore;
 use rustls::pki_types::CertificateDer;
 use rustls::pki_types::pem::PemObject;
-use rustls::{ClientConfig, RootCertStore};
 use std::error::Error;
 use std::sync::Arc;
 use std::time::Duration;
 
-const CONNECT_TIMEOUT: Duration = Duration::from_secs(5);
 const RESPONSE_TIMEOUT: Duration = Duration::from_secs(10);
 /// An upload gets a further second for each such part.
 const MIN_BYTES_PER_SECOND: usize = 256 << 10;
-/// S3 closes a connection that has been idle for about 20 seconds.
-const POOL_TIMEOUT: Duration = Duration::from_secs(15);
-const POOL_CONNECTIONS: usize = 16;
-/// Each piece of a response gets a new buffer. From 128 KiB on, the allocator would map fresh pages for every one.
-const BUFFER_BYTES: usize = 96 << 10;
 const MAX_ERROR_BYTES: usize = 64 << 10;
 
 #[derive(Debug, Clone)]
-pub(super) struct Connector(Client<HttpsConnector<connect::HttpConnector>, HttpRequestBody>);
+pub(super) struct Connector(Arc<Client<HttpRequestBody>>);
 
 impl Connector {
     /// Trusts the CAs of the system, or the public ones if it has none, and those in `ca_pem`. A private store can
@@ -50,26 +40,7 @@ impl Connector {
                 return Err("ottla.tier.ca.file must have certificates in PEM format".into());
             }
         }
-        // The process has two providers and no default.
-        let provider = Arc::new(rustls::crypto::aws_lc_rs::default_provider());
-        let tls = ClientConfig::builder_with_provider(provider).with_safe_default_protocol_versions()?;
-        let tls = tls.with_root_certificates(roots).with_no_client_auth();
-        let mut tcp = connect::HttpConnector::new();
-        tcp.enforce_http(false);
-        tcp.set_nodelay(true);
-        tcp.set_connect_timeout(Some(CONNECT_TIMEOUT));
-        let connector = HttpsConnectorBuilder::new()
-            .with_tls_config(tls)
-            .https_or_http()
-            .enable_http1()
-            .wrap_connector(tcp);
-        let client = Client::builder(TokioExecutor::new())
-            .pool_timer(TokioTimer::new())
-            .pool_idle_timeout(POOL_TIMEOUT)
-            .pool_max_idle_per_host(POOL_CONNECTIONS)
-            .http1_max_buf_size(BUFFER_BYTES)
-            .build(connector);
-        Ok(Self(client))
+        Ok(Self(Arc::new(Client::new(Some(ottla_http::client::trusting(roots)), Proxy::OfEnvironment))))
     }
 }
 
@@ -89,16 +60,13 @@ struct Service {
 
 #[async_trait]
 impl HttpService for Service {
-    async fn call(&self, mut request: HttpRequest) -> Result<HttpResponse, HttpError> {
+    async fn call(&self, request: HttpRequest) -> Result<HttpResponse, HttpError> {
         if request.uri().scheme_str() != Some("https") && !self.allows_http {
             return Err(failure(
                 HttpErrorKind::Unknown,
                 "plain HTTP needs ottla.tier.allow.http=true".to_owned(),
             ));
         }
-        request
-            .headers_mut()
-            .insert(USER_AGENT, HeaderValue::from_static(concat!("ottla/", env!("CARGO_PKG_VERSION"))));
         let upload_time =
             Duration::from_secs((request.body().content_length() / MIN_BYTES_PER_SECOND) as u64);
         let timeout = RESPONSE_TIMEOUT + upload_time;
@@ -109,7 +77,7 @@ impl HttpService for Service {
 
 impl Service {
     async fn exchange(&self, request: HttpRequest) -> Result<HttpResponse, HttpError> {
-        let response = self.connector.0.request(request).await.map_err(|error| {
+        let response = self.connector.0.send(request).await.map_err(|error| {
             // Every request of tiered storage may be repeated.
             let kind = if error.is_connect() { HttpErrorKind::Connect } else { HttpErrorKind::Request };
             failure(kind, with_causes(&error))
@@ -128,9 +96,8 @@ impl Service {
 
 /// The rest of an error's body can repeat keys and tokens, so it is dropped.
 async fn error_code(body: Incoming) -> Result<String, HttpError> {
-    let collected = Limited::new(body, MAX_ERROR_BYTES).collect().await;
-    let bytes: Bytes =
-        collected.map_err(|error| failure(HttpErrorKind::Interrupted, error.to_string()))?.to_bytes();
+    let bytes = ottla_http::read_body(body, MAX_ERROR_BYTES).await;
+    let bytes = bytes.map_err(|error| failure(HttpErrorKind::Interrupted, error.to_string()))?;
     let text = String::from_utf8_lossy(&bytes);
     let rest =
         ["<Code>", "\"error\":"].iter().find_map(|label| text.split_once(label)).map_or("", |(_, rest)| rest);

@@ -21,8 +21,7 @@ impl World {
         let spec = json!({"clusterRef": {"name": "prod", "namespace": "shop"}, "source": source});
         let mirror =
             from_value(json!({"metadata": {"name": "old", "namespace": "shop"}, "spec": spec})).unwrap();
-        let mut world =
-            Self { mirror, view: MirrorsView::default() };
+        let mut world = Self { mirror, view: MirrorsView::default() };
         world.secret("reader", "1", &[("username", "reader"), ("password", PASSWORD), ("ca.crt", "CA")]);
         world
     }

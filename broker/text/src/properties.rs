@@ -35,7 +35,8 @@ pub fn parse_properties(text: &str) -> Result<Vec<Property>, PropertyError> {
 }
 
 /// Like [`parse_properties`], but continues after an error.
-pub(super) fn parse_each(text: &str) -> Vec<Result<Property, PropertyError>> {
+#[must_use]
+pub fn parse_each(text: &str) -> Vec<Result<Property, PropertyError>> {
     let mut properties = Vec::new();
     let text = text.trim_start_matches('\u{feff}').replace("\r\n", "\n").replace('\r', "\n");
     let mut lines = text.lines().enumerate();
