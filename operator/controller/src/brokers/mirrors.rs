@@ -2,9 +2,8 @@
 
 use super::kafka::text;
 use ottla_client::mirror::{MirrorConfig, MirrorStatus, Source};
-use ottla_client::{Admin, ClientError};
+use ottla_client::{Admin,};
 use ottla_operator_core::mirrors::Fence;
-use ottla_types::ErrorCode;
 use std::collections::BTreeSet;
 
 pub(super) async fn describe(admin: &Admin) -> Result<Vec<MirrorStatus>, String> {
