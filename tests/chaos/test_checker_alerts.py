@@ -37,7 +37,7 @@ def counted(name, count, text, topic="probe", severity="critical"):
 
 
 def under_replicated(count=2, topic="probe"):
-    return counted("UnderReplicated", count, "have replicas out of sync", topic, "warning")
+    return counted("UnderReplicated", count, "under-replicated", topic, "warning")
 
 
 def stalled(broker):
@@ -46,11 +46,11 @@ def stalled(broker):
 
 
 def slow(broker):
-    return alert("FollowerSlow", f"Broker {broker} of cluster chaos lags 9s behind its leaders", follower=broker)
+    return alert("FollowerSlow", f"Broker {broker} of cluster chaos is a slow follower, 9s behind its leaders", follower=broker)
 
 
 NO_CONTROLLER = alert("NoController", "Cluster chaos has 0 active controllers", "critical")
-UNDER_MIN_ISR = counted("UnderMinIsr", 2, "refuse acks=all")
+UNDER_MIN_ISR = counted("UnderMinIsr", 2, "below min.insync.replicas, refusing acks=all")
 REFUSED = alert("ProduceFails", "Producers of cluster chaos are refused with INVALID_TXN_STATE")
 ALMOST_FULL = alert("DiskAlmostFull", "Broker 2 of cluster chaos has 0% of its disk left", broker=2)
 ZONE = alert("ZoneLossNotTolerated", "Cluster chaos would not survive the loss of a zone (assignment)")
@@ -76,7 +76,7 @@ OUTAGES = {
         {**NO_QUORUM, "down": ALL},
         [alert("ClusterDown", "No broker of cluster chaos responds", "critical"), *map(unreachable, ALL)],
     ),
-    "offline": (OFFLINE, [counted("Offline", 2, "have no leader"), *DEAD_ALERTS[:2]]),
+    "offline": (OFFLINE, [counted("Offline", 2, "offline"), *DEAD_ALERTS[:2]]),
     "below the minimum": (ALONE, [UNDER_MIN_ISR, under_replicated()]),
     "hidden controller": ({"hidden": [1]}, [unreachable(1)]),
     "full disk": ({"full": [2]}, [ALMOST_FULL]),

@@ -125,19 +125,21 @@ CLAIMS = {
         f"Broker {BROKER} is fenced", at_some_moment(lambda moment, facts: int(facts["broker"]) not in moment.unfenced)
     ),
     "OttlaPartitionsOffline": Claim(
-        f"{COUNT} partitions of cluster chaos have no leader{TOPICS}",
+        f"{COUNT} partitions of cluster chaos offline{TOPICS}",
         partitions_are(lambda partition: partition.is_offline, refuse_writes=True),
     ),
     "OttlaPartitionsUnderMinIsr": Claim(
-        f"{COUNT} partitions of cluster chaos refuse acks=all{TOPICS}",
+        f"{COUNT} partitions of cluster chaos below min.insync.replicas, refusing acks=all{TOPICS}",
         partitions_are(lambda partition: partition.is_under_min_isr, refuse_writes=True),
     ),
     "OttlaPartitionsUnderReplicated": Claim(
-        f"{COUNT} partitions of cluster chaos have replicas out of sync{TOPICS}",
+        f"{COUNT} partitions of cluster chaos under-replicated{TOPICS}",
         partitions_are(lambda partition: partition.is_under_replicated, refuse_writes=False),
     ),
     # The metric keeps a peak for ten seconds of real time.
-    "OttlaFollowerSlow": Claim(f"Broker {BROKER} lags .+ behind its leaders", at_some_moment(is_follower_slow), 2.5),
+    "OttlaFollowerSlow": Claim(
+        f"Broker {BROKER} is a slow follower, .+ behind its leaders", at_some_moment(is_follower_slow), 2.5
+    ),
     "OttlaBrokerRestarts": Claim(f"Broker {BROKER} restarted {COUNT} times in half an hour", has_restarted, 30),
     "OttlaMoveStalled": Claim(
         f"Broker {BROKER} does not copy the replicas that are moving to it", at_some_moment(is_move_stalled), 5
@@ -145,7 +147,9 @@ CLAIMS = {
     "OttlaZoneLossNotTolerated": Claim(
         r"Cluster chaos would not survive the loss of a zone \((?P<cause>\w+)\)", at_some_moment(is_zone_at_risk)
     ),
-    "OttlaDiskFull": Claim(rf"The disk of broker {BROKER} is full \(.+/disk(?P=broker)/data\)", IS_FULL),
+    "OttlaDiskFull": Claim(
+        r"Log directory .+/disk(?P<broker>\d+)/data of broker (?P=broker) of cluster chaos is full", IS_FULL
+    ),
     "OttlaDiskAlmostFull": Claim(rf"Broker {BROKER} has \d(\.\d+)?% of its disk left", IS_FULL),
     "OttlaProduceSlow": Claim(
         "One in a hundred produce requests to cluster chaos takes over .+", at_some_moment(are_writes_slow), 5
@@ -153,12 +157,14 @@ CLAIMS = {
     "OttlaProduceFails": Claim(
         rf"Producers of cluster chaos are refused with (?P<error>\w+){TOPICS}", are_writes_refused, 5, True
     ),
-    "OttlaRebalanceStuck": Claim(r"Group \S+ of cluster chaos does not finish rebalancing", always, 0, True),
+    "OttlaRebalanceStuck": Claim(r"Group \S+ of cluster chaos is stuck in a rebalance", always, 0, True),
     "OttlaQueueStalled": Claim(f"{QUEUE} does not reduce its backlog in chaos-queue", at_some_moment(is_impaired), 5),
     "OttlaQueueStateFails": Claim(
         f"Broker {BROKER} cannot store the state of share groups", at_some_moment(is_impaired), 2
     ),
-    "OttlaDeadLettersFail": Claim(f"Broker {BROKER} cannot write dead letters", at_some_moment(is_impaired), 2),
+    "OttlaDeadLettersFail": Claim(
+        f"Broker {BROKER} cannot write the dead letters of a share group", at_some_moment(is_impaired), 2
+    ),
     "OttlaQueueRecordsGivenUp": Claim(f"{QUEUE} has given up records of chaos-queue", always),
     "OttlaOperatorAway": Claim("No Ottla operator is active", always),
 }

@@ -1,6 +1,6 @@
 //! Names the queues that keep much of the brokers' disks.
 
-use super::{Findings, Problem, Subject, problem};
+use super::{Findings, Problem, Subject, found};
 use crate::text::shell_word;
 use ottla_client::{BrokerReport, QueueBacklog};
 use ottla_metadata::diagnostics::quote;
@@ -18,21 +18,13 @@ impl Findings {
             .into_iter()
             .map(|(broker, backlog)| ((&backlog.queue, &backlog.topic), (broker, backlog)))
             .collect();
-        for (broker, backlog) in worst.into_values() {
-            let findings = if backlog.refuses_records { &mut self.problems } else { &mut self.notices };
-            findings.push(describe(broker, backlog));
-        }
+        self.add(worst.into_values().map(|(broker, backlog)| describe(broker, backlog)));
     }
 }
 
 fn describe(broker: i32, backlog: &QueueBacklog) -> Problem {
     let QueueBacklog { queue, topic, bytes, .. } = backlog;
     let (name, word) = (quote(queue), shell_word(queue, "QUEUE"));
-    let summary = if backlog.refuses_records {
-        format!("topic {topic} refuses records, because queue {name} keeps much of a nearly full volume")
-    } else {
-        format!("queue {name} keeps much of topic {topic}")
-    };
     let (oldest, next) = if backlog.has_letters {
         let topic = shell_word(topic, "TOPIC");
         (
@@ -43,5 +35,10 @@ fn describe(broker: i32, backlog: &QueueBacklog) -> Problem {
         ("unfinished job", format!("add workers, or delete an unused queue; `ottla queue describe {word}`"))
     };
     let detail = format!("broker {broker} has {} MiB from its oldest {oldest} on", bytes.div_ceil(1 << 20));
-    problem(summary, detail, next).about(Subject::Group(queue.clone()))
+    let found = if backlog.refuses_records {
+        found::queue_refuses_records(topic, name, next)
+    } else {
+        found::queue_keeps_much(name, topic, next)
+    };
+    found.detail(detail).about(Subject::Group(queue.clone()))
 }

@@ -1,6 +1,6 @@
 //! Finds the groups that are stuck, behind or not watched, and those that have missed records.
 
-use super::{Findings, Problem, Subject, all_about, problem};
+use super::{Findings, Problem, Subject, all_about, found};
 use crate::text::{count, shell_word};
 use ottla_client::{AwaitedMember, BrokerReport, GroupReport};
 use ottla_metadata::diagnostics::{Examples, quote};
@@ -40,39 +40,31 @@ impl LagLimit {
 }
 
 impl Findings {
-    /// The list for a finding that contradicts any limit on the lag, or leaves it unchecked.
-    pub(super) const fn failing_if_explicit(&mut self, limit: LagLimit) -> &mut Vec<Problem> {
-        if limit.is_explicit() { &mut self.problems } else { &mut self.notices }
-    }
-
     pub(super) fn add_groups(&mut self, reports: &BTreeMap<i32, BrokerReport>, limit: LagLimit) {
         for report in reports.values() {
-            self.problems
-                .extend(report.awaited_members.chunk_by(|a, b| a.group == b.group).map(stuck_rebalance));
+            self.add(report.awaited_members.chunk_by(|a, b| a.group == b.group).map(stuck_rebalance));
         }
         for (broker, report) in reports {
-            for (group, cause) in &report.dead_letter_failures {
-                self.problems.push(failing_dead_letters(*broker, group, cause));
-            }
-            for (group, cause) in &report.blocked_queues {
-                self.problems.push(blocked_queue(*broker, group, cause));
-            }
+            let failures = report.dead_letter_failures.iter();
+            self.add(failures.map(|(group, cause)| failing_dead_letters(*broker, group, cause)));
+            self.add(report.blocked_queues.iter().map(|(group, cause)| blocked_queue(*broker, group, cause)));
         }
         let mut stopped = Vec::new();
         for group in reports.values().flat_map(|report| &report.groups) {
             match limit.judge(group.lag_ms, group.members > 0) {
                 LagVerdict::Tolerated => continue,
                 LagVerdict::Notice => stopped.push(group),
-                LagVerdict::Problem => self.problems.push(lagging(group)),
+                LagVerdict::Problem => self.add([lagging(group)]),
             }
             self.lagging_groups.push(group.group.clone());
         }
-        self.notices.extend(all_about(stopped_consumers(&stopped), Subject::Groups));
-        let findings = self.failing_if_explicit(limit);
-        findings.extend(reports.values().flat_map(|report| &report.groups).filter_map(missed_records));
-        findings.extend(reports.iter().filter_map(|(id, report)| left_out(*id, report)));
+        self.add(all_about(stopped_consumers(&stopped), Subject::Groups));
+        let missed = reports.values().flat_map(|report| &report.groups).filter_map(missed_records);
+        let unmeasured = reports.iter().filter_map(|(id, report)| left_out(*id, report));
+        // These contradict any limit on the lag, or leave it unchecked.
+        self.add(missed.chain(unmeasured).map(|found| found.failing_if(limit.is_explicit())));
         if limit.is_explicit() {
-            self.notices.extend(all_about(unknown_lag(reports), Subject::Groups));
+            self.add(all_about(unknown_lag(reports), Subject::Groups));
         }
     }
 }
@@ -85,47 +77,32 @@ fn seconds_behind(group: &GroupReport) -> i64 {
 fn stuck_rebalance(members: &[AwaitedMember]) -> Problem {
     let group = &members[0].group;
     let names: Examples = members.iter().map(|member| member.description.clone()).collect();
-    problem(
-        format!("group {} is stuck in a rebalance", quote(group)),
-        format!("it has waited {} s for member {names}", members[0].waited_ms / 1000),
-        format!(
-            "check that this client is polling; `ottla group describe {} --members`",
-            shell_word(group, "GROUP")
-        ),
-    )
-    .about(Subject::Group(group.clone()))
+    found::rebalance_stuck(quote(group), shell_word(group, "GROUP"))
+        .detail(format!("it has waited {} s for member {names}", members[0].waited_ms / 1000))
+        .about(Subject::Group(group.clone()))
 }
 
 fn failing_dead_letters(broker: i32, group: &str, cause: &str) -> Problem {
-    problem(
-        format!("broker {broker} cannot write the dead letters of share group {}", quote(group)),
-        cause,
-        "repair that topic; see docs/alerts.md#ottladeadlettersfail",
-    )
-    .about(Subject::Group(group.to_owned()))
+    found::dead_letters_fail(broker, format!("share group {}", quote(group)))
+        .detail(cause)
+        .about(Subject::Group(group.to_owned()))
 }
 
 fn blocked_queue(broker: i32, group: &str, cause: &str) -> Problem {
-    problem(
-        format!("a limit of broker {broker} blocks share group {}", quote(group)),
-        cause,
-        format!(
-            "look for retries or dead letters that pile up with `ottla group describe {}`, or raise the \
-             brokers' memory limit; see docs/reference/limits.md",
-            shell_word(group, "GROUP")
-        ),
-    )
-    .about(Subject::Group(group.to_owned()))
+    found::queue_blocked(format!("broker {broker}"), quote(group), shell_word(group, "GROUP"))
+        .detail(cause)
+        .about(Subject::Group(group.to_owned()))
 }
 
 fn lagging(group: &GroupReport) -> Problem {
     let records = group.lag.map_or_else(String::new, |records| format!("{records} records and "));
-    problem(
-        format!("group {} is lagging", quote(&group.group)),
-        format!("{records}{} s behind, with {}", seconds_behind(group), count(group.members, "member")),
-        format!("`ottla group describe {}`", shell_word(&group.group, "GROUP")),
-    )
-    .about(Subject::Group(group.group.clone()))
+    found::consumer_lag(quote(&group.group), shell_word(&group.group, "GROUP"))
+        .detail(format!(
+            "{records}{} s behind, with {}",
+            seconds_behind(group),
+            count(group.members, "member")
+        ))
+        .about(Subject::Group(group.group.clone()))
 }
 
 fn missed_records(group: &GroupReport) -> Option<Problem> {
@@ -139,46 +116,28 @@ fn missed_records(group: &GroupReport) -> Option<Problem> {
     if (1..group.missed_records).contains(&listed) {
         detail += "; and more in other partitions";
     }
-    let next = format!(
-        "`ottla group describe {}`; to continue with the records that are left, use `ottla group reset-offsets` \
-         with --to-current, and raise the topic's retention",
-        shell_word(&group.group, "GROUP")
-    );
-    let summary = format!("group {} has missed records", quote(&group.group));
-    Some(problem(summary, detail, next).about(Subject::Group(group.group.clone())))
+    let found = found::records_missed(quote(&group.group), shell_word(&group.group, "GROUP"));
+    Some(found.detail(detail).about(Subject::Group(group.group.clone())))
 }
 
 fn stopped_consumers(groups: &[&GroupReport]) -> Option<Problem> {
     let furthest = groups.iter().max_by_key(|group| group.lag_ms)?;
     let names: Examples = groups.iter().map(|group| quote(&group.group)).collect();
     let verb = if groups.len() == 1 { "is" } else { "are" };
-    Some(problem(
-        format!("{} without members {verb} lagging", count(groups.len(), "group")),
-        format!("{names}, by up to {} s", seconds_behind(furthest)),
-        format!(
-            "start the consumers, or remove an abandoned group with `ottla group delete`; `ottla group describe {}`",
-            shell_word(&furthest.group, "GROUP")
-        ),
-    ))
+    let found =
+        found::groups_stopped(count(groups.len(), "group"), verb, shell_word(&furthest.group, "GROUP"));
+    Some(found.detail(format!("{names}, by up to {} s", seconds_behind(furthest))))
 }
 
 fn left_out(broker: i32, report: &BrokerReport) -> Option<Problem> {
-    (report.groups_left_out > 0).then(|| {
-        problem(
-            format!("broker {broker} does not measure the lag of all groups"),
-            format!("its limits leave out {}", count(report.groups_left_out, "group")),
-            "delete unused groups, or raise ottla.metrics.groups.max and ottla.metrics.group.partitions.max",
-        )
-    })
+    let detail = format!("its limits leave out {}", count(report.groups_left_out, "group"));
+    (report.groups_left_out > 0).then(|| found::groups_left_out(broker).detail(detail))
 }
 
 fn unknown_lag(reports: &BTreeMap<i32, BrokerReport>) -> Option<Problem> {
     let groups = || reports.values().flat_map(|report| &report.groups_with_unknown_lag);
     let first = groups().next()?;
     let names: Examples = groups().map(|group| quote(group)).collect();
-    Some(problem(
-        format!("the lag of {} is unknown", count(groups().count(), "group")),
-        format!("a partition has no valid committed offset or no leader for {names}"),
-        format!("`ottla group describe {}`", shell_word(first, "GROUP")),
-    ))
+    let found = found::lag_unknown(count(groups().count(), "group"), shell_word(first, "GROUP"));
+    Some(found.detail(format!("a partition has no valid committed offset or no leader for {names}")))
 }

@@ -1,6 +1,6 @@
 //! The limits that brokers are about to reach, or have reached.
 
-use super::{Findings, Problem, problem};
+use super::{Findings, Problem, found};
 use ottla_client::{BrokerReport, NearLimit};
 use std::collections::BTreeMap;
 
@@ -16,10 +16,7 @@ impl Findings {
                     .insert(*id, limit);
             }
         }
-        for ((_, _, fails_clients), by_broker) in alike {
-            let findings = if fails_clients { &mut self.problems } else { &mut self.notices };
-            findings.extend(describe(&by_broker));
-        }
+        self.add(alike.values().filter_map(describe));
     }
 }
 
@@ -38,8 +35,11 @@ fn describe(by_broker: &BTreeMap<i32, &NearLimit>) -> Option<Problem> {
     if !others.is_empty() {
         detail = format!("{detail}; other brokers in this state: {}", others.join(", "));
     }
-    let remedy = format!("{}; see docs/reference/limits.md", fullest.remedy);
-    Some(problem(format!("broker {id} {state} its limit for {}", fullest.name), detail, remedy))
+    Some(
+        found::limit_near(id, state, &fullest.name, &fullest.remedy)
+            .detail(detail)
+            .failing_if(fullest.fails_clients),
+    )
 }
 
 #[cfg(test)]

@@ -1,30 +1,29 @@
 //! The findings about mirrors and their handovers.
 
-use super::{Problem, problem};
+use super::{Problem, Subject, all_about, found};
 use crate::handover::{next_action, progress};
 use crate::text::abbreviate;
+use ottla_client::Admin;
 use ottla_types::mirror::{Handover, MirrorStatus};
 
 /// A caller that is still running takes its step within this time.
 const ABANDONED_MS: i64 = 30_000;
 
-pub(super) fn problems(mirror: &MirrorStatus) -> Vec<Problem> {
-    let mut problems = Vec::from_iter(stuck_mirror(mirror));
-    if !mirror.groups_at_source.is_empty() {
-        problems.push(problem(
-            format!("mirror {} has left consumers at its source", mirror.name),
-            format!("these groups get no further records: {}", abbreviate(&mirror.groups_at_source)),
-            "restart their members with this cluster's address",
-        ));
+pub(super) async fn check(admin: &Admin) -> Vec<Problem> {
+    let about = |mirror: &MirrorStatus| all_about(findings(mirror), Subject::Mirror(mirror.name.clone()));
+    match admin.mirrors().await {
+        Ok(mirrors) => mirrors.iter().flat_map(about).collect(),
+        Err(error) => vec![found::mirrors_unchecked().detail(error)],
     }
-    let abandoned = mirror.handovers.iter().filter(|handover| is_abandoned(handover));
-    problems.extend(abandoned.filter_map(|handover| unfinished(mirror, handover)));
-    problems
 }
 
-pub(super) fn notices(mirror: &MirrorStatus) -> Vec<Problem> {
-    let running = mirror.handovers.iter().filter(|handover| !is_abandoned(handover));
-    let mut notices: Vec<_> = running.filter_map(|handover| unfinished(mirror, handover)).collect();
+fn findings(mirror: &MirrorStatus) -> Vec<Problem> {
+    let mut all = Vec::from_iter(stuck_mirror(mirror));
+    if !mirror.groups_at_source.is_empty() {
+        let detail = format!("these groups get no further records: {}", abbreviate(&mirror.groups_at_source));
+        all.push(found::mirror_left_consumers(&mirror.name).detail(detail));
+    }
+    all.extend(mirror.handovers.iter().filter_map(|handover| unfinished(mirror, handover)));
     let deleted: Vec<_> = mirror
         .topics
         .iter()
@@ -32,13 +31,9 @@ pub(super) fn notices(mirror: &MirrorStatus) -> Vec<Problem> {
         .map(|topic| topic.name.clone())
         .collect();
     if !deleted.is_empty() {
-        notices.push(problem(
-            format!("mirror {} keeps topics that its source has deleted", mirror.name),
-            abbreviate(&deleted),
-            "delete them here, or make them writable with `ottla mirror stop`",
-        ));
+        all.push(found::mirror_keeps_deleted_topics(&mirror.name).detail(abbreviate(&deleted)));
     }
-    notices
+    all
 }
 
 fn is_abandoned(handover: &Handover) -> bool {
@@ -47,7 +42,11 @@ fn is_abandoned(handover: &Handover) -> bool {
 
 fn unfinished(mirror: &MirrorStatus, handover: &Handover) -> Option<Problem> {
     let next = next_action(&mirror.name, handover)?;
-    Some(problem(format!("mirror {} has an unfinished handover", mirror.name), progress(handover), next))
+    Some(
+        found::handover_unfinished(&mirror.name, next)
+            .detail(progress(handover))
+            .failing_if(is_abandoned(handover)),
+    )
 }
 
 fn stuck_mirror(mirror: &MirrorStatus) -> Option<Problem> {
@@ -55,14 +54,9 @@ fn stuck_mirror(mirror: &MirrorStatus) -> Option<Problem> {
     let failed = mirror.topics.iter().filter(|topic| !topic.is_deleted_at_source()).find_map(|topic| {
         let failure = topic.partitions.iter().find_map(|it| it.failure.as_ref())?;
         let detail = format!("topic {}: {}", topic.name, failure.message);
-        Some(problem(
-            format!("mirror {name} has failed partitions"),
-            detail,
-            failure.remedy(name, &topic.name),
-        ))
+        Some(found::mirror_failed(name, failure.remedy(name, &topic.name)).detail(detail))
     });
     let error =
         mirror.source_error.as_ref().filter(|_| mirror.topics.iter().any(|it| it.state().is_copying()));
-    let next = "check the source; if it is lost, fail over as docs/operate/standby.md describes";
-    failed.or(error.map(|error| problem(format!("mirror {name} cannot read its source"), error, next)))
+    failed.or(error.map(|error| found::mirror_source_down(name).detail(error)))
 }

@@ -33,7 +33,7 @@ async fn check(brokers: i32, may_lose: bool, history: SharedHistory) {
     let began_ms = now_ms();
     let admin = Client::connect(&bootstrap.join(","), options).await.map(Admin::new);
     let mut found = findings(admin, None).await;
-    found.problems.retain(|problem| !(may_lose && problem.summary.ends_with(health::POSSIBLE_LOSS)));
+    found.problems.retain(|problem| !(may_lose && problem.code == "PossibleLoss"));
     let problems = found.problems.iter().map(|it| format!("{}: {}", it.summary, it.detail)).collect();
     let check = Check { began_ms, ended_ms: now_ms(), problems };
     tracing::debug!(?check, "checked the health");

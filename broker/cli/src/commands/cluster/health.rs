@@ -65,7 +65,7 @@ fn print(found: &Findings, args: &HealthArgs) -> std::io::Result<()> {
     let problems = &found.problems;
     let notices = found.notices.iter().chain(&found.limits);
     if args.output.is_json() {
-        let to_json = |one: &Problem| json!({"summary": one.summary, "detail": one.detail, "next": one.next});
+        let to_json = |one: &Problem| json!({"code": one.code, "summary": one.summary, "detail": one.detail, "next": one.next});
         let report = json!({
             "time": time,
             "healthy": problems.is_empty(),
