@@ -126,7 +126,7 @@ impl Controller {
         growth_on: impl Fn(BrokerId) -> (Claimant, usize),
     ) -> Result<(), ApiError> {
         let own = self.config.memory.report().metadata_room;
-        // A broker that is down or runs an older version is assumed to be like the largest one, because this node may
+        // A broker that is down is assumed to be like the largest one, because this node may
         // be a small dedicated controller.
         let reported = self.sessions.iter().filter_map(|(_, session)| Some(session.memory?.metadata_room));
         let assumed = reported.fold(own, |a, b| std::cmp::max_by_key(a, b, |room| room.limit_bytes));

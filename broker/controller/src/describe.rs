@@ -19,7 +19,6 @@ pub struct BrokerSession {
     pub has_full_directory: bool,
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub has_tls_problems: bool,
-    /// Empty from 0.4.0 and earlier.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub full_directories: Vec<DirectoryId>,
 }

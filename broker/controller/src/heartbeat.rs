@@ -28,7 +28,6 @@ pub struct BrokerHeartbeat {
     /// The node has refused a renewal, or uses a store that is not valid.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub has_tls_problems: bool,
-    /// `None` from 0.4.0 and earlier.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub memory: Option<Report>,
     /// `None` leaves the cordon unchanged.
@@ -36,8 +35,7 @@ pub struct BrokerHeartbeat {
     /// An empty string keeps the last reported version.
     #[serde(default)]
     pub software_version: String,
-    /// The `min.insync.replicas` of its configuration file; `None` from older versions, and from a dedicated
-    /// controller that does not set it.
+    /// The `min.insync.replicas` of its configuration file; `None` from a dedicated controller that does not set it.
     #[serde(default)]
     pub static_min_insync_replicas: Option<usize>,
     /// The logs of the partitions in [`ReplicaLogInfo::wanted_from`], for unclean recovery.

@@ -270,7 +270,7 @@ pub struct BrokersView {
     pub move_plans: Vec<MovePlanStatus>,
     /// `None` if the balancer did not answer.
     pub balance: Option<ottla_types::balance::Status>,
-    /// The effect of each loss, or the error of that request. `None` if the brokers are too old to report it.
+    /// The effect of each loss, or the error of that request. `None` until the brokers have been asked.
     pub tolerance: Option<Result<Tolerance, String>>,
     /// The limits that each broker is near. A broker that did not answer is missing.
     pub near_limits: BTreeMap<i32, Vec<LimitView>>,

@@ -33,7 +33,7 @@ pub struct ShareOffset {
     pub lag: Option<i64>,
     /// Only Ottla's brokers report these.
     pub counts: Option<RecordCounts>,
-    /// Apache Kafka and Ottla 0.4.0 do not report this.
+    /// Apache Kafka does not report this.
     pub due: Option<DueJobs>,
 }
 
@@ -67,7 +67,7 @@ impl Admin {
     }
 
     /// Returns what decides whether a share group can work, even if the group does not exist yet. It is `None` for
-    /// Apache Kafka and Ottla 0.4.0, which do not report it.
+    /// Apache Kafka, which does not report it.
     pub async fn queue_status(&self, group: &str) -> Result<Option<QueueStatus>, ClientError> {
         let found = self.describe_share_offsets(group, false).await?;
         let Some(json) = found.unknown_tagged_fields.get(&QueueStatus::TAG) else { return Ok(None) };

@@ -26,10 +26,10 @@ pub struct Progress {
     pub high_watermark: Offset,
     /// The first timestamp of the first batch to process from the probe's offset on, if it was found.
     pub time_ms: Option<TimestampMs>,
-    /// Only markers and aborted records follow the probe's offset. Older versions never say so.
+    /// Only markers and aborted records follow the probe's offset.
     #[serde(default)]
     pub is_finished: bool,
-    /// The log start offset, if it has passed the probe's offset. Older versions never say so.
+    /// The log start offset, if it has passed the probe's offset.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub deleted_until: Option<Offset>,
 }

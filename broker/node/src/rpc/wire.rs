@@ -96,7 +96,6 @@ pub struct Process {
 pub struct PollRequest {
     pub cluster_id: String,
     pub node: NodeId,
-    /// Release 0.4.0 does not send this.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub probe: Option<ProbeTarget>,
 }

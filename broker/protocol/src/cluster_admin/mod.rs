@@ -248,7 +248,7 @@ pub struct ClusterStatus {
     /// The registered dedicated controllers, by id. Their addresses are those of the controller listener.
     #[serde(default)]
     pub controllers: Vec<BrokerStatus>,
-    /// The brokers that have a full directory. Empty from 0.4.0 and earlier.
+    /// The brokers that have a full directory.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub full_brokers: Vec<i32>,
     /// The dedicated controllers that have a full directory.

@@ -26,7 +26,7 @@ pub struct BrokerReport {
     pub full_directories: Vec<String>,
     /// Path and cause of each log directory that has failed.
     pub offline_directories: Vec<(String, String)>,
-    /// Path and number of replicas of each online directory for partitions; empty from older versions.
+    /// Path and number of replicas of each online directory for partitions.
     pub directory_replicas: Vec<(String, usize)>,
     /// The followers of the partitions that the broker leads.
     pub followers: Vec<FollowerReport>,
@@ -45,7 +45,7 @@ pub struct BrokerReport {
     pub unstable_partitions: Vec<(String, i32)>,
     /// Each cause for which it does not serve partitions that it leads, with the names of some of them.
     pub unserved_partitions: Vec<(String, String)>,
-    /// The offset of the metadata that it has published; `None` from older versions.
+    /// The offset of the metadata that it has published.
     pub metadata_offset: Option<u64>,
     /// The value of `ottla.cleanup.paused`.
     pub is_cleanup_paused: bool,

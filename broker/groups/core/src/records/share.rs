@@ -9,7 +9,7 @@ use ottla_types::TopicId;
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
-/// Kafka and 0.4.0 ignore this tagged field.
+/// Kafka ignores this tagged field.
 const SUBSCRIPTIONS_TAG: u32 = 100;
 
 /// A record without its group id. The strings are member ids, and a value of `None` is a tombstone.
