@@ -1,35 +1,17 @@
 """An identity provider that is briefly down, has a private CA, or is behind a proxy."""
 
 import base64
-import http.server
-import select
-import socket
-import threading
 
 import pytest
 
 from harness import brokers, oauth, sasl
 from harness.certificates import Authority
 from harness.logins import Gate
+from harness.tunnel import tunnel
 from harness.waiting import eventually
 from harness.wire import Closed, Wire
 
 pytestmark = pytest.mark.ottla_only("Kafka needs a callback handler, and has no setting for a proxy")
-
-
-class Tunnel(http.server.BaseHTTPRequestHandler):
-    """Leads every CONNECT to the provider."""
-
-    def do_CONNECT(self):
-        self.server.seen.add((self.path, self.headers["Proxy-Authorization"]))
-        with socket.create_connection(self.server.target) as far:
-            self.wfile.write(b"HTTP/1.1 200 OK\r\n\r\n")
-            other = {far: self.connection, self.connection: far}
-            while True:
-                for ready in select.select(list(other), [], [])[0]:
-                    if not (data := ready.recv(65536)):
-                        return
-                    other[ready].sendall(data)
 
 
 @pytest.fixture
@@ -42,12 +24,8 @@ def provider(tmp_path):
 
 @pytest.fixture
 def proxy(provider):
-    with http.server.ThreadingHTTPServer(("127.0.0.1", 0), Tunnel) as server:
-        server.target = provider.server_address
-        server.seen = set()
-        threading.Thread(target=server.serve_forever, daemon=True).start()
+    with tunnel(provider.server_address) as server:
         yield server
-        server.shutdown()
 
 
 def validating(url, java_options, settings=None):

@@ -15,6 +15,7 @@ from harness.mirror import metric, metrics_text
 from harness.stores import ACCOUNT_KEY
 from harness.tiers import EARLIEST_LOCAL, MARKS, numbered
 from harness.transactions import code
+from harness.tunnel import tunnel
 from harness.waiting import eventually
 from harness.wire import describe_config, fetch
 
@@ -56,6 +57,20 @@ def test_a_store_without_conditional_writes(start_tiered, proxied, bucket_proxy)
 
     with bucket_proxy.intercepting(overwrite):
         assert_refused(start_tiered(proxied), "no conditional writes")
+
+
+def test_a_bucket_is_reached_through_the_proxy_of_the_environment(start_tiered, tmp_path, monkeypatch):
+    authority = Authority(tmp_path)
+    certificate = authority.issue("/CN=minio", names=("DNS:store.invalid", "IP:127.0.0.1"))
+    with Minio(tmp_path, authority=authority, certificate=certificate) as server:
+        host, port = server.address.split(":")
+        with tunnel((host, int(port))) as proxy:
+            monkeypatch.setenv("HTTPS_PROXY", f"http://ann:secret@127.0.0.1:{proxy.server_port}")
+            cluster = start_tiered(server.new_bucket().settings("https://store.invalid"))
+            cluster.topic("t")
+            cluster.write_remote("t", numbered(0, 9))
+            assert cluster.values("t") == numbered(0, 9)
+            assert proxy.seen == {("store.invalid:443", "Basic YW5uOnNlY3JldA==")}
 
 
 def test_https_needs_the_private_ca_and_takes_a_new_key_without_a_restart(start_tiered, tmp_path):
