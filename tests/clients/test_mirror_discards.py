@@ -45,17 +45,7 @@ def clean_until(side, condition):
     eventually(is_cleaned, 60, pause=0.15)
 
 
-@pytest.mark.parametrize(
-    "takeover",
-    [
-        PROMOTE,
-        f"{STOP} --failover",
-        f"{PROMOTE} && {STOP}",
-        f"{STOP} && {STOP} --failover && {STOP}",
-        f"{STOP} --drill && {PROMOTE} --accept-stopped",
-        f"ottla mirror promote old --topics t --quiet-period 1h --no-wait && {STOP}",
-    ],
-)
+@pytest.mark.parametrize("takeover", [PROMOTE, f"{STOP} --failover", f"{STOP} --drill && {PROMOTE} --accept-stopped"])
 def test_only_the_printed_records_of_a_cluster_in_use_are_discarded(sides, takeover):
     _, west = copied(sides)
     west(f"{takeover} && ottla produce t 3")
@@ -80,10 +70,9 @@ def test_the_end_of_a_drill_at_the_wrong_address_discards_nothing(sides, flag, r
     assert at.text(east.cluster, "t") == "123"
 
 
-@pytest.mark.parametrize("ending", ["ottla mirror delete old", f"{PROMOTE} --accept-stopped"])
-def test_a_drill_that_is_kept_does_not_give_up_the_source(sides, ending):
+def test_a_drill_that_is_kept_does_not_give_up_the_source(sides):
     east, west = copied(sides)
-    west(f"{STOP} --drill && {ending}")
+    west(f"{STOP} --drill && ottla mirror delete old")
     assert "add --discard" in east(f"ottla produce t 3 && {TRUNCATE}", status=1)
 
 

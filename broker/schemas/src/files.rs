@@ -5,7 +5,7 @@ use crate::source::{Language, MAX_SOURCE_BYTES, Reference};
 use crate::worker::Worker;
 use crate::{Result, Source, protobuf};
 use ottla_decode::{Schema, SchemaFile, Side};
-use std::io::{self,};
+use std::io::{self};
 use std::path::{Path, PathBuf};
 
 /// A schema file, and the Protobuf message in it unless that is the first.

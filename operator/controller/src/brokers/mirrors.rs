@@ -1,8 +1,8 @@
 //! The requests about mirrors, to the brokers and to a source.
 
 use super::kafka::text;
+use ottla_client::Admin;
 use ottla_client::mirror::{MirrorConfig, MirrorStatus, Source};
-use ottla_client::{Admin,};
 use ottla_operator_core::mirrors::Fence;
 use std::collections::BTreeSet;
 

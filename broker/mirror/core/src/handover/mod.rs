@@ -12,6 +12,8 @@ mod promotion;
 mod promotion_rules;
 mod remainder;
 mod stop;
+#[cfg(test)]
+mod tests;
 
 pub use discard::{Discard, Permission, check_discards, permission_to_discard};
 pub use remainder::{ahead_here, left_at_source, remainder};
