@@ -46,7 +46,8 @@ def stalled(broker):
 
 
 def slow(broker):
-    return alert("FollowerSlow", f"Broker {broker} of cluster chaos is a slow follower, 9s behind its leaders", follower=broker)
+    text = f"Broker {broker} of cluster chaos is a slow follower, 9s behind its leaders"
+    return alert("FollowerSlow", text, follower=broker)
 
 
 NO_CONTROLLER = alert("NoController", "Cluster chaos has 0 active controllers", "critical")

@@ -243,6 +243,7 @@ def test_sessions_and_members_have_limits(start_broker):
         assert second.call("ShareFetch")["ErrorCode"] == SESSION_LIMIT
         third = wire.call("ShareGroupHeartbeat", GroupId="g", MemberId="m", SubscribedTopicNames=["t"])
         assert third["ErrorCode"] == ERRORS["GROUP_MAX_SIZE_REACHED"]
+        first.close()
 
 
 def test_a_million_delayed_records_fit_a_small_broker_and_hold_up_no_other(start_broker):

@@ -20,11 +20,12 @@ import sys
 from pathlib import Path
 from typing import Any
 
-import yaml  # type: ignore[import-untyped]
+import yaml
 
 HERE = Path(__file__).resolve().parent
 ROOT = HERE.parents[2]
 SUBJECTS = ["cluster", "groups", "queues", "mirrors", "disks", "tiering", "limits", "security", "operator"]
+RUNBOOK = "docs/alerts.md"
 NOTICE = "broker/admin/findings/generate.py writes"
 MARKER = f"<!-- {NOTICE} the rest of this page. -->\n"
 PLACEHOLDER = re.compile(r"\{(\w+)\}")
@@ -65,13 +66,13 @@ def rule(code: str, finding: Finding) -> dict[str, Any]:
     values = {"cluster": cluster, "of_cluster": f" of {cluster}", "value": "{{ $value }}"} | alert.get("values", {})
     summary = PLACEHOLDER.sub(lambda name: values.get(name[1], f"{{{{ $labels.{name[1]} }}}}"), finding["text"])
     paragraph = " ".join(finding["runbook"].split("\n\n")[0].split())
-    description = re.sub(r"\[([^]]*)\]\([^)]*\)", r"\1", paragraph)
+    description = re.sub(r"\[([^]]*)\]\([^)]*\)", r"\1", paragraph).replace("demo", "CLUSTER")
     return {
         "alert": f"Ottla{code}",
         **{key: alert[key] for key in ("expr", "for") if key in alert},
         "labels": {"severity": "critical" if finding["severity"] == "critical" else "warning"},
         "annotations": {
-            "runbook": f"docs/alerts.md#ottla{code.lower()}",
+            "runbook": f"{RUNBOOK}#ottla{code.lower()}",
             "summary": summary[0].upper() + summary[1:] + alert.get("detail", ""),
             # The last sentence may only introduce a list.
             "description": re.sub(r"(?<=\.) [^.]*:$", "", description),
@@ -86,7 +87,7 @@ def rules(table: Table) -> str:
         if "alert" in finding:
             groups["ottla-operator" if code in of_operator else "ottla-brokers"].append(rule(code, finding))
     head = f"# Prometheus alerting rules. {NOTICE} this file.\n"
-    head += "# Brokers' series have the labels namespace, cluster, broker and pod, as the chart's PodMonitor sets them.\n"
+    head += "# Brokers' series have the labels namespace, cluster, broker and pod from the chart's PodMonitor.\n"
     document = {"groups": [{"name": name, "rules": listed} for name, listed in groups.items()]}
     return head + str(yaml.safe_dump(document, sort_keys=False, width=sys.maxsize))
 
@@ -100,7 +101,7 @@ def main(is_check: bool) -> bool:
     entries = [entry for subject in SUBJECTS for entry in load(subject).items()]
     table = dict(entries)
     assert len(table) == len(entries), "two findings have the same code"
-    page = ROOT / "docs/alerts.md"
+    page = ROOT / RUNBOOK
     outputs = {
         ROOT / "broker/admin/src/health/found.rs": rust(table),
         ROOT / "charts/ottla/files/rules.yaml": rules(table),

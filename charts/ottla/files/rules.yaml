@@ -1,5 +1,5 @@
 # Prometheus alerting rules. broker/admin/findings/generate.py writes this file.
-# Brokers' series have the labels namespace, cluster, broker and pod, as the chart's PodMonitor sets them.
+# Brokers' series have the labels namespace, cluster, broker and pod from the chart's PodMonitor.
 groups:
 - name: ottla-brokers
   rules:
@@ -11,7 +11,7 @@ groups:
     annotations:
       runbook: docs/alerts.md#ottlaclusterdown
       summary: No broker of cluster {{ $labels.cluster }} responds
-      description: No broker answers Prometheus, or the operator finds no working broker. `kubectl describe clusters.ottla.dev/demo` shows why the pods do not run. Do not delete any volume. If clients still work, a NetworkPolicy keeps Prometheus from port 9644.
+      description: No broker answers Prometheus, or the operator finds no working broker. `kubectl describe clusters.ottla.dev/CLUSTER` shows why the pods do not run. Do not delete any volume. If clients still work, a NetworkPolicy keeps Prometheus from port 9644.
   - alert: OttlaNoController
     expr: sum by (namespace, cluster) (ottla_active_controller) > 1 or sum by (namespace, cluster) (ottla_active_controller) == 0 unless on (namespace, cluster) ottla_controller_session > 0
     for: 1m
@@ -56,7 +56,7 @@ groups:
     annotations:
       runbook: docs/alerts.md#ottlabrokersfenced
       summary: Broker {{ $labels.id }} of cluster {{ $labels.cluster }} is fenced
-      description: 'The controller has *fenced* a broker: it has excluded the broker from leadership and from the ISRs. The broker''s pod is missing, does not respond, or cannot reach the other brokers. Run `kubectl logs demo-N` and `kubectl describe pod demo-N`.'
+      description: 'The controller has *fenced* a broker: it has excluded the broker from leadership and from the ISRs. The broker''s pod is missing, does not respond, or cannot reach the other brokers. Run `kubectl logs CLUSTER-N` and `kubectl describe pod CLUSTER-N`.'
   - alert: OttlaFollowerSlow
     expr: max by (namespace, cluster, follower) (ottla_follower_lag_seconds) >= 1 unless on (namespace, cluster, follower) label_replace(max_over_time(ottla_broker_fenced[10m]) > 0, "follower", "$1", "id", "(.*)")
     for: 5m
@@ -554,7 +554,7 @@ groups:
     annotations:
       runbook: docs/alerts.md#ottlaclusternotready
       summary: Cluster {{ $labels.cluster }} is not Ready
-      description: '`kubectl describe clusters.ottla.dev/demo` shows the condition `Ready` with its reason.'
+      description: '`kubectl describe clusters.ottla.dev/CLUSTER` shows the condition `Ready` with its reason.'
   - alert: OttlaClusterStalled
     expr: max by (namespace, cluster) (ottla_operator_cluster_problem{problem="stalled"}) > 0
     for: 10m
@@ -563,7 +563,7 @@ groups:
     annotations:
       runbook: docs/alerts.md#ottlaclusterstalled
       summary: The spec of cluster {{ $labels.cluster }} cannot be applied
-      description: Kubernetes or the brokers refuse part of the spec. `kubectl describe clusters.ottla.dev/demo` shows the condition `Stalled` with the exact reason.
+      description: Kubernetes or the brokers refuse part of the spec. `kubectl describe clusters.ottla.dev/CLUSTER` shows the condition `Stalled` with the exact reason.
   - alert: OttlaClaimDeleted
     expr: max by (namespace, cluster) (ottla_operator_cluster_problem{problem="claim_deleted"}) > 0
     for: 1m
@@ -644,4 +644,4 @@ groups:
     annotations:
       runbook: docs/alerts.md#ottlaoperationwaits
       summary: The operation {{ $labels.operation }} of cluster {{ $labels.cluster }} makes no progress
-      description: 'Scaling or a rebalancing has made no progress for over half an hour: no broker has joined or left, and no replica was copied. `kubectl describe clusters.ottla.dev/demo` shows in `status.step` what the operator waits for, such as a pod that cannot be scheduled, or a topic with more replicas than brokers would remain.'
+      description: 'Scaling or a rebalancing has made no progress for over half an hour: no broker has joined or left, and no replica was copied. `kubectl describe clusters.ottla.dev/CLUSTER` shows in `status.step` what the operator waits for, such as a pod that cannot be scheduled, or a topic with more replicas than brokers would remain.'
