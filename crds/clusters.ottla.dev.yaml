@@ -4290,7 +4290,7 @@ spec:
                     minimum: 1.0
                     type: integer
                   moveBytesPerSecond:
-                    description: Rate at which each broker sends and receives the replicas that are moved. The default is 10 MiB a second. Moves are throttled only from `ottla.metadata.version` 4.
+                    description: Rate at which each broker sends and receives the replicas that are moved. The default is 10 MiB a second.
                     format: int64
                     maximum: 1000000000000.0
                     minimum: 1.0

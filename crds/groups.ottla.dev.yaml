@@ -76,7 +76,7 @@ spec:
                 nullable: true
                 type: string
               queue:
-                description: Declares the group as a job queue with a retry backoff and dead letters. This needs `share.version` 3. `config` can override the defaults of a queue, but must not contain a setting that has a field here.
+                description: Declares the group as a job queue with a retry backoff and dead letters. `config` can override the defaults of a queue, but must not contain a setting that has a field here.
                 nullable: true
                 properties:
                   deadLetterTopic:

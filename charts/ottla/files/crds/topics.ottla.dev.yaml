@@ -109,7 +109,7 @@ spec:
                 nullable: true
                 properties:
                   racks:
-                    description: Racks whose brokers may receive replicas, also in scaling and rebalancing. A change moves no replica by itself. From `ottla.metadata.version` 6, the racks are stored in the setting `ottla.placement.racks`.
+                    description: Racks whose brokers may receive replicas, also in scaling and rebalancing. A change moves no replica by itself. The racks are stored in the setting `ottla.placement.racks`.
                     items:
                       type: string
                     maxItems: 50
