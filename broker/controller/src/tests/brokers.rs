@@ -28,6 +28,7 @@ fn session_expiry_fences_the_broker_and_moves_its_leaders() {
     assert_eq!(controller.poll_timeout(), Some(9_000));
     assert!(controller.tick(8_999).records.is_empty());
     assert_eq!(controller.tick(9_000).records.len(), 2);
+    keys.iter().for_each(|key| confirm(&mut controller, *key));
     assert_eq!(state(&controller, keys[0]), (2, vec![2], vec![]));
     assert_eq!(state(&controller, keys[1]), (2, vec![2], vec![]));
     assert_eq!(partition(&controller, keys[0]).leader_epoch.0, 1);
@@ -157,6 +158,7 @@ fn the_last_in_sync_replica_that_is_lost_takes_the_partition_offline() {
     let key = create(&mut controller, "t", &[&[1, 2]], &[])[0];
     controller.handle(8_000, Request::BrokerHeartbeat(heartbeat(&controller, 1)));
     controller.tick(9_000);
+    confirm(&mut controller, key);
     assert_eq!(state(&controller, key), (1, vec![1], vec![]));
     controller.handle(9_001, Request::BrokerHeartbeat(heartbeat(&controller, 2)));
     lose(&mut controller, 1, key);
@@ -274,6 +276,7 @@ fn an_unregistered_broker_leaves_every_isr() {
     let outcome =
         controller.handle(0, Request::UnregisterBroker { broker: BrokerId(1), only_if_unused: false });
     assert_eq!(outcome.records[0], record::UnregisterBroker { broker_id: 1, broker_epoch: epoch }.into());
+    confirm(&mut controller, key);
     assert_eq!(state(&controller, key), (2, vec![2], vec![]));
     assert!(controller.image().broker(BrokerId(1)).is_none());
 }

@@ -71,16 +71,11 @@ fn a_confirmation_ends_the_eligibility_of_removed_replicas() {
 }
 
 #[test]
-fn a_controlled_shutdown_and_a_leader_of_a_released_build_need_no_confirmation() {
+fn a_controlled_shutdown_needs_no_confirmation() {
     let (mut controller, key) = replicated("1");
     let stopping = BrokerHeartbeat { want_shutdown: true, ..heartbeat(&controller, 1) };
     controller.handle(0, Request::BrokerHeartbeat(stopping));
     assert_eq!(state(&controller, key), (2, vec![2, 3], vec![]));
-
-    start(&mut controller, 0, 4);
-    let key = create(&mut controller, "mixed", &[&[2, 4]], &[])[0];
-    fence(&mut controller, 2);
-    assert_eq!(state(&controller, key), (4, vec![4], vec![]));
 }
 
 #[test]

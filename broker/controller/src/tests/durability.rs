@@ -45,6 +45,7 @@ fn a_minimum_lowered_without_a_leader_keeps_the_elr_until_the_election() {
     set(&mut controller, &ConfigResource::topic("t"), MIN_INSYNC_REPLICAS, Some("1")).unwrap();
     assert_eq!(state(&controller, key), (-1, vec![], vec![1, 2]));
     start(&mut controller, 9_000, 2);
+    confirm(&mut controller, key);
     assert_eq!(state(&controller, key), (2, vec![2], vec![]));
 }
 

@@ -41,8 +41,9 @@ fn a_fenced_broker_takes_five_lines_however_many_partitions_it_had() {
 fn only_a_leader_that_may_lack_records_counts_as_unclean() {
     for (returning, unclean) in [(1, 0), (2, 1)] {
         let mut controller = cluster(3);
-        create(&mut controller, "t", &[&[1, 2]], &[("unclean.leader.election.enable", "true")]);
+        let key = create(&mut controller, "t", &[&[1, 2]], &[("unclean.leader.election.enable", "true")])[0];
         fence(&mut controller, 2);
+        confirm(&mut controller, key);
         fence(&mut controller, 1);
         let (_, counts) = events_of(&mut controller, |controller| start(controller, 0, returning));
         assert_eq!((counts.leader_elections, counts.unclean_leader_elections), (1, unclean));

@@ -112,6 +112,7 @@ fn a_broker_that_raft_does_not_reach_is_fenced_despite_its_heartbeats() {
     let mut controller = elected();
     let key = create(&mut controller, "t", &[&[2, 1]], &[])[0];
     assert_eq!(fenced_at_ms(&mut controller, |controller, _| status(controller, 10, 10, false)), Some(9_050));
+    confirm(&mut controller, key);
     assert_eq!(state(&controller, key), (1, vec![1], vec![]));
     assert!(report(&mut controller, 9_060, 2, 10).is_fenced);
     assert!(!report(&mut controller, 9_070, 2, 11).is_fenced);

@@ -130,6 +130,12 @@ fn fence(controller: &mut Controller, id: i32) {
     controller.handle(0, Request::BrokerHeartbeat(request));
 }
 
+/// The leader confirms the ISR that the controller has shrunk, after which a removed replica may lack records.
+fn confirm(controller: &mut Controller, key: TopicIdPartition) {
+    let (leader, isr, _) = state(controller, key);
+    isr::shrink(controller, key, leader, &isr);
+}
+
 /// Creates a topic with these replica sets; returns its partitions.
 fn create(
     controller: &mut Controller,

@@ -138,6 +138,7 @@ fn cancelling_is_refused_while_only_an_offline_new_replica_has_all_records() {
     reassign(&mut controller, Some(&[2, 3]), true);
     isr::shrink(&mut controller, key, 1, &[1, 2]);
     fence(&mut controller, 1);
+    confirm(&mut controller, key);
     fence(&mut controller, 2);
     assert_eq!(state(&controller, key), (-1, vec![], vec![2]));
     assert_eq!(reassign(&mut controller, None, true), ErrorCode::InvalidReplicaAssignment);

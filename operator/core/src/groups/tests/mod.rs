@@ -31,8 +31,12 @@ fn planned<const N: usize>(groups: [&Group; N], current: Value) -> [GroupPlan; N
         {"namespace": "shop", "groupPrefixes": ["shop."], "topicPrefixes": ["dlq.shop."]},
         {"namespace": "bank", "groupPrefixes": ["bank."], "topicPrefixes": ["dlq.bank.", "dlq.shop.cards"]},
     ]);
+    // The coordinator finds the dead-letter topic usable that the group will have.
+    let declared = groups[0].spec.config.get(DEAD_LETTER_TOPIC).map(|name| json!(name));
+    let letters = declared.unwrap_or_else(|| current[DEAD_LETTER_TOPIC].clone());
+    let queues = from_value(json!({"shop.workers": {"Ok": {"dead_letter_topic": letters}}})).unwrap();
     let configs = from_value(json!({"shop.workers": current})).unwrap();
-    let view = GroupsView { teams: from_value(teams).unwrap(), configs, ..GroupsView::default() };
+    let view = GroupsView { teams: from_value(teams).unwrap(), configs, queues, ..GroupsView::default() };
     plan(&groups, ClusterState::Up(&view)).try_into().unwrap()
 }
 

@@ -197,11 +197,9 @@ fn an_empty_pool_founds_no_cluster_beside_the_volumes_of_another() {
 }
 
 #[test]
-fn dedicated_controllers_get_no_client_and_need_their_feature_level() {
+fn dedicated_controllers_get_no_client() {
     let mut model = cluster(3);
     set_sizes(&mut model, 3, 3, json!({"roles": ["controller"]}));
-    assert!(next(&model.observe()).invalid[0].reason.contains("require ottla.metadata.version 6"));
-    model.status().features = None;
     model.cluster.spec.listeners =
         spec(json!({"listeners": [{"name": "out", "port": 9094, "type": "NodePort", "authentication": {"type": "none"}}]})).listeners;
     let plan = next(&model.observe());
