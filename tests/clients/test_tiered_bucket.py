@@ -107,7 +107,7 @@ def test_a_contradictory_setting_stops_the_start(start_broker, bucket, change, r
     [
         ("s3://bucket", "AWS_PROXY_URL", "from HTTPS_PROXY"),
         ("s3://bucket", "AWS_ALLOW_INVALID_CERTIFICATES", "ottla.tier.ca.file"),
-        ("gs://bucket", "GOOGLE_TIMEOUT", "options of its connections"),
+        ("gs://bucket", "GOOGLE_TIMEOUT", "the other options"),
         ("az://container@account", "AZURE_ALLOW_HTTP", "ottla.tier.allow.http"),
     ],
 )
