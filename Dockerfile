@@ -5,7 +5,7 @@
 #   docker run --rm -p 9092:9092 -e KAFKA_ADVERTISED_LISTENERS=PLAINTEXT://localhost:9092 ottla
 #
 # The final image contains no files from the build image.
-ARG BUILD_IMAGE=rust:1.95-bookworm
+ARG BUILD_IMAGE=rust:1.100-bookworm
 
 FROM ${BUILD_IMAGE} AS build
 ARG COMMIT=unknown

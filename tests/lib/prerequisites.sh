@@ -2,25 +2,21 @@
 # The programs of the system that the tests use. Those on the PATH are used as they are. A missing one is installed
 # only with OTTLA_TEST_INSTALL=1, which --install sets; nothing else needs root.
 
-# The Debian packages that provide each prerequisite. None of them has a service.
+# The Debian packages that provide each prerequisite. None of them has a service. Debian's Go, JDK, Maven,
+# Node.js and Python are too old.
 declare -A PACKAGES_OF=(
   [bash-static]=bash-static
   [busybox]=busybox-static
   [cc]="gcc libc6-dev"
   [chromium]="chromium-headless-shell fonts-dejavu-core"
   [git]=git
-  [go]=golang-go
-  [jdk]=default-jdk-headless
   [jq]=jq
   [kcat]=kcat
   [kubectl]=kubernetes-client
   [librdkafka]=librdkafka-dev
   [mariadb]="mariadb-server-core mariadb-client-core"
   [mkfs.xfs]=xfsprogs
-  [mvn]=maven
-  [node]="nodejs npm"
   [openssl]=openssl
-  [python]="python3 python3-venv"
   [shellcheck]=shellcheck
   [valgrind]=valgrind
 )
@@ -31,14 +27,14 @@ declare -A DESCRIPTION_OF=(
   [cargo]="Rust, installed with rustup"
   [cc]="a C compiler"
   [chromium]=Chromium
-  [go]="Go 1.26"
-  [jdk]="a JDK, version 17 or later"
+  [go]="Go 1.27"
+  [jdk]="a JDK, version 25 or later"
   [librdkafka]="the headers of librdkafka"
   [mariadb]="the server and the client of MariaDB"
-  [mvn]=Maven
-  [node]="Node.js with npm"
+  [mvn]="Maven 3.10"
+  [node]="Node.js 26 with npm"
   [prometheus]="Prometheus with promtool"
-  [python]="Python 3.10 or later, with its venv module"
+  [python]="Python 3.15 or later, with its venv module"
 )
 
 UNPACKED=${OTTLA_CACHE:-${XDG_CACHE_HOME:-$HOME/.cache}/ottla}/tools
@@ -52,13 +48,13 @@ is_present() { # prerequisite
   case $1 in
     busybox) on_path busybox && ! ldd "$(command -v busybox)" >/dev/null 2>&1 ;;
     chromium) on_path chromium-headless-shell || on_path chromium ;;
-    jdk) on_path java && [[ $(javac -version 2>&1) =~ javac\ ([0-9]+) ]] && [ "${BASH_REMATCH[1]}" -ge 17 ] ;;
+    jdk) on_path java && [[ $(javac -version 2>&1) =~ javac\ ([0-9]+) ]] && [ "${BASH_REMATCH[1]}" -ge 25 ] ;;
     librdkafka) echo '#include <librdkafka/rdkafka.h>' | cc -E - >/dev/null 2>&1 ;;
     mariadb) on_path mariadb && on_path mariadb-install-db && PATH=$PATH:/usr/sbin on_path mariadbd ;;
     mkfs.xfs) PATH=$PATH:/usr/sbin on_path mkfs.xfs ;;
     node) on_path node && on_path npm ;;
     prometheus) on_path prometheus && on_path promtool ;;
-    python) python3 -c 'import ensurepip, sys, venv; sys.exit(sys.version_info < (3, 10))' 2>/dev/null ;;
+    python) python3 -c 'import ensurepip, sys, venv; sys.exit(sys.version_info < (3, 15))' 2>/dev/null ;;
     *) on_path "$1" ;;
   esac
 }

@@ -85,7 +85,7 @@ def commands(files: dict[str | None, list[Path]], scratch: str) -> Iterator[Comm
             yield [*javac, "-nowarn", "-sourcepath", path.parent, path]
             yield [*javac, "-Xlint:all,-classfile,-processing,-path", "-Werror", path]
     for path in files.get("c", []):
-        yield ["cc", "-fsyntax-only", "-Wall", "-Wextra", "-Werror", path]
+        yield ["cc", "-std=gnu23", "-fsyntax-only", "-Wall", "-Wextra", "-Werror", path]
     for crate in SEPARATE_CRATES:
         if rust := [path for path in files.get("rust", []) if path.is_relative_to(crate)]:
             new = [f"--bin={path.stem}" for path in rust if path.parent.name == "fuzz_targets"]

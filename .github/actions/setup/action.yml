@@ -10,11 +10,13 @@ runs:
       shell: bash
       run: rustup toolchain install
     - uses: actions/setup-go@v5
-      with: {go-version: "1.26", cache: false}
+      with: {go-version: "1.27", cache: false}
     - uses: actions/setup-java@v4
-      with: {distribution: temurin, java-version: "17"}
+      with: {distribution: temurin, java-version: "25"}
     - uses: actions/setup-python@v5
-      with: {python-version: "3.11"}
+      with: {python-version-file: .python-version}
+    - uses: actions/setup-node@v4
+      with: {node-version: "26"}
     - uses: azure/setup-helm@v4
       with: {version: v3.19.0}
     - uses: helm/kind-action@v1

@@ -76,7 +76,7 @@ fn first_escape(text: &[u8]) -> Option<(char, usize)> {
     let letter = match text.get(1)? {
         b'u' => {
             // A character beyond the first plane is written as two units of UTF-16.
-            let units = text.chunks_exact(UNIT_BYTES).take(2).map_while(utf16_unit);
+            let units = text.as_chunks::<UNIT_BYTES>().0.iter().take(2).map_while(|unit| utf16_unit(unit));
             let letter = char::decode_utf16(units).next()?.ok()?;
             return Some((letter, letter.len_utf16() * UNIT_BYTES));
         }

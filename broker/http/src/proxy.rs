@@ -98,7 +98,8 @@ mod tests {
 
     #[test]
     fn the_environment_sends_only_https_to_other_machines_through_its_proxy() {
-        let environment = || Matcher::builder().all("http://u:p@proxy:3128").no(".svc").build();
+        let environment =
+            || Matcher::builder().all("http://u:p@proxy:3128").no(".svc").build_strict().unwrap();
         let is_proxied =
             |url: &str| Proxy::OfEnvironment.towards(&url.parse().unwrap(), environment).is_some();
         assert!(is_proxied("https://s3.example.com/bucket"));

@@ -4,7 +4,7 @@
 //! three functions, so the broker and its dependencies are deterministic without being changed.
 
 use rand::rngs::SmallRng;
-use rand::{RngCore, SeedableRng};
+use rand::{Rng, SeedableRng};
 use std::cell::{Cell, RefCell};
 use std::ffi::{c_int, c_uint, c_void};
 use std::pin::Pin;

@@ -9,7 +9,8 @@ def build(folder):
     """Compiles the library; returns its path, or nothing where that does not work."""
     library = Path(folder) / "clock.so"
     source = Path(__file__).with_name("clock.c")
-    command = ["cc", "-shared", "-fPIC", "-O2", "-Wall", "-Wextra", "-Werror", "-o", str(library), str(source)]
+    flags = ["-std=gnu23", "-shared", "-fPIC", "-O2", "-Wall", "-Wextra", "-Werror"]
+    command = ["cc", *flags, "-o", str(library), str(source)]
     return library if subprocess.run(command, check=False).returncode == 0 else None
 
 

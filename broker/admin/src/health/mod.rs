@@ -260,7 +260,7 @@ fn partitions(status: &ClusterStatus) -> impl Iterator<Item = Problem> {
 }
 
 fn slow_follower(broker: &BrokerStatus, reports: &BTreeMap<i32, BrokerReport>) -> Option<Problem> {
-    let id = Some(broker.id).filter(|_| !broker.fenced)?;
+    let id = (!broker.fenced).then_some(broker.id)?;
     let lags = reports.iter().filter_map(|(leader, report)| {
         Some((*leader, report.followers.iter().find(|follower| follower.broker == id)?.in_sync_lag_ms))
     });

@@ -104,7 +104,7 @@ impl MemoryBudget {
         let (state_bytes, limit_bytes) = (self.ledger.stored_bytes() + unloaded_bytes, self.limit_bytes());
         let has_grown = |reported: usize| (state_bytes > reported + reported / 16).then_some(state_bytes);
         if state_bytes > shared_bytes(limit_bytes)
-            && self.reported_state_bytes.fetch_update(Relaxed, Relaxed, has_grown).is_ok()
+            && self.reported_state_bytes.try_update(Relaxed, Relaxed, has_grown).is_ok()
         {
             tracing::error!(
                 "the stored state takes about {} MiB and does not fit into the memory limit of {} MiB, so the broker \

@@ -99,7 +99,7 @@ impl Providers {
 
     fn get(&self, provider: &Provider, path: &Path, key: &str) -> Result<String, String> {
         let value = match provider {
-            Provider::Environment { .. } if path != "" => {
+            Provider::Environment { .. } if !path.is_empty() => {
                 return Err("a variable has no path or default".to_owned());
             }
             Provider::Environment { allowed: Some(pattern) } if !pattern.is_match(key) => {
@@ -112,7 +112,7 @@ impl Providers {
                     .ok_or("the value is not UTF-8")?
                     .to_owned()
             }
-            _ if path == "" => return Err("expected a path and a key, separated by a colon".to_owned()),
+            _ if path.is_empty() => return Err("expected a path and a key, separated by a colon".to_owned()),
             Provider::File { allowed } => {
                 let properties = parse_properties(&read_properties(within(path, allowed)?)?)
                     .map_err(|error| error.to_string())?;

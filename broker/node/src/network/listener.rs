@@ -231,12 +231,12 @@ impl Drop for Server {
 
 async fn sweep_loop(shared: Arc<Shared>) {
     let interval = sweep_interval(&shared.config);
-    for sweep in 0u32.. {
-        ottla_runtime::beat::sleep(interval).await;
-        shared.registry.sweep();
-        if sweep % TRIM_EVERY == TRIM_EVERY - 1 {
-            shared.pool.trim();
+    loop {
+        for _ in 0..TRIM_EVERY {
+            ottla_runtime::beat::sleep(interval).await;
+            shared.registry.sweep();
         }
+        shared.pool.trim();
     }
 }
 

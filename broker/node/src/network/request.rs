@@ -25,7 +25,7 @@ pub type BoxFuture<T> = Pin<Box<dyn Future<Output = T> + Send>>;
 pub type HandlerState = Option<Box<dyn std::any::Any + Send>>;
 
 /// Most responses have one part.
-pub type Parts = smallvec::SmallVec<[Part; 1]>;
+pub type Parts = smallvec::SmallVec<Part, 1>;
 
 /// Handles the requests of all connections.
 pub trait Handler: Send + Sync + 'static {

@@ -197,7 +197,7 @@ impl ResponseWriter {
             first.cork = Cork::Set;
             let _ = stream.set_options(|socket| tcp_options::set_cork(&socket, true));
         }
-        let mut slices = SmallVec::<[IoSlice<'_>; MAX_SLICES]>::new();
+        let mut slices = SmallVec::<IoSlice<'_>, MAX_SLICES>::new();
         let mut more = false;
         for part in self.queue.iter().flat_map(|response| response.parts.iter().rev()) {
             match part {

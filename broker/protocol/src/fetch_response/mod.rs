@@ -30,7 +30,7 @@ pub struct FetchResponse {
     pub error_code: i16,
     /// The incremental fetch session, or 0 for none (KIP-227, v7+).
     pub session_id: i32,
-    pub topics: SmallVec<[TopicData; 1]>,
+    pub topics: SmallVec<TopicData, 1>,
     /// The endpoints of the brokers named in `current_leader` (KIP-951, v16+).
     pub node_endpoints: Vec<NodeEndpoint>,
 }
@@ -42,7 +42,7 @@ pub struct TopicData {
     pub name: StrBytes,
     /// Identifies the topic from v13.
     pub topic_id: Uuid,
-    pub partitions: SmallVec<[PartitionData; 1]>,
+    pub partitions: SmallVec<PartitionData, 1>,
 }
 
 /// One partition of a Fetch response.

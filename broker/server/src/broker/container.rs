@@ -17,7 +17,7 @@ const RELEASE_DIVISOR: usize = 32;
 pub(super) async fn follow(config: Arc<BrokerConfig>) {
     let mut threads = config.worker_threads;
     let mut released_at_bytes = 0;
-    for round in 1_u64.. {
+    for round in 1..u64::MAX {
         ottla_runtime::beat::sleep(INTERVAL).await;
         resize(&config, &mut threads);
         let threshold_bytes = released_at_bytes + config.memory.limit_bytes() / RELEASE_DIVISOR;

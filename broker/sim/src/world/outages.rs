@@ -98,7 +98,7 @@ impl World {
             self.hosts.keys().filter(|node| Some(**node) != controller && Some(broker) != controller);
         let others: Vec<BrokerId> = others.copied().collect();
         let count = random_range(0..=others.len()).max(2);
-        for &other in others.choose_multiple(&mut rng(), count) {
+        for &other in others.sample(&mut rng(), count) {
             self.partition(broker, other, true, OUTAGE_MS);
         }
     }

@@ -12,7 +12,7 @@ use smallvec::SmallVec;
 use std::io::IoSlice;
 
 /// Most appends have one batch, and then allocate nothing.
-type PerBatch<T> = SmallVec<[T; 1]>;
+type PerBatch<T> = SmallVec<T, 1>;
 
 /// The result of an append (Kafka's `LogAppendInfo`).
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -161,7 +161,7 @@ impl Log {
         claim: SpaceClaim,
         now: TimestampMs,
     ) -> Result<(), AppendError> {
-        let mut slices = SmallVec::<[IoSlice<'_>; 2]>::with_capacity(batches.len() * 2);
+        let mut slices = SmallVec::<IoSlice<'_>, 2>::with_capacity(batches.len() * 2);
         for (head, batch) in heads.iter().zip(batches) {
             slices.push(IoSlice::new(head));
             slices.push(IoSlice::new(batch.body()));

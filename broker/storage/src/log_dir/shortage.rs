@@ -22,8 +22,7 @@ impl Shortage {
 
     /// Begins the next pass, and returns whether a call has failed since the last one.
     pub(crate) fn end_pass(&self) -> bool {
-        let (Ok(passes) | Err(passes)) =
-            self.passes.fetch_update(Relaxed, Relaxed, |passes| Some(passes << 1));
+        let (Ok(passes) | Err(passes)) = self.passes.try_update(Relaxed, Relaxed, |passes| Some(passes << 1));
         // A broker that leads nothing opens fewer files, so fewer failures do not mean that the shortage is over.
         let has_lasted = self.is_lasting() || passes.count_ones() >= LASTING_PASSES;
         self.is_lasting.store(has_lasted && self.is_recent(), Relaxed);

@@ -190,9 +190,11 @@ pub fn compute(observed: &Observed<'_>, plan: &Plan, outcome: &PlanOutcome, now:
         rebalance: plan.rebalance.clone(),
         balance: plan.balance.clone(),
         pools: pools::of(observed, plan),
-        nominal_brokers: Some(plan.nominal_brokers)
-            .filter(|_| !plan.shapes.is_empty())
-            .or(before.nominal_brokers),
+        nominal_brokers: if plan.shapes.is_empty() {
+            before.nominal_brokers
+        } else {
+            Some(plan.nominal_brokers)
+        },
         spreading: before.spreading,
         leaving: before.leaving,
         dynamic_config_keys: before.dynamic_config_keys,

@@ -44,7 +44,9 @@ fn be_i64(bytes: &[u8]) -> i64 {
 pub(super) fn offsets(path: &Path, base_offset: i64, sink: &mut Sink) -> anyhow::Result<()> {
     let bytes = read(path)?;
     let entries: Vec<(i64, u64)> = bytes
-        .chunks_exact(8)
+        .as_chunks::<8>()
+        .0
+        .iter()
         .map(|entry| (be_u32(entry), be_u32(&entry[4..])))
         .take_while(|entry| *entry != (0, 0))
         .map(|(offset, position)| (base_offset + i64::from(offset), u64::from(position)))
@@ -102,7 +104,9 @@ fn check_offset(
 pub(super) fn times(path: &Path, base_offset: i64, sink: &mut Sink) -> anyhow::Result<()> {
     let bytes = read(path)?;
     let entries: Vec<(i64, i64)> = bytes
-        .chunks_exact(12)
+        .as_chunks::<12>()
+        .0
+        .iter()
         .map(|entry| (be_i64(entry), base_offset + i64::from(be_u32(&entry[8..]))))
         .take_while(|(timestamp, _)| *timestamp > 0)
         .collect();
@@ -125,9 +129,9 @@ pub(super) fn times(path: &Path, base_offset: i64, sink: &mut Sink) -> anyhow::R
 pub(super) fn transactions(path: &Path, sink: &mut Sink) -> anyhow::Result<()> {
     let bytes = read(path)?;
     heading(path, sink, bytes.len() / 34)?;
-    for entry in bytes.chunks_exact(34) {
-        let fields: Vec<i64> = entry[2..].chunks_exact(8).map(be_i64).collect();
-        let [producer_id, first_offset, last_offset, last_stable_offset] = fields[..] else { continue };
+    for entry in bytes.as_chunks::<34>().0 {
+        let [producer_id, first_offset, last_offset, last_stable_offset] =
+            [2, 10, 18, 26].map(|at| be_i64(&entry[at..]));
         sink.print(
             || format!("producer {producer_id}  aborted {first_offset}..{last_offset}  last stable {last_stable_offset}"),
             || {

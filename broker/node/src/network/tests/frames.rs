@@ -1,7 +1,7 @@
 //! Request framing under arbitrary fragmentation and pipelining.
 
 use rand::rngs::StdRng;
-use rand::{Rng, SeedableRng};
+use rand::{RngExt, SeedableRng};
 
 use super::*;
 

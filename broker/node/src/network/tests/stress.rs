@@ -1,7 +1,7 @@
 //! Connection churn under an exhausted budget must leak neither budget nor connections.
 
 use rand::rngs::StdRng;
-use rand::{Rng, SeedableRng};
+use rand::{RngExt, SeedableRng};
 
 use super::*;
 

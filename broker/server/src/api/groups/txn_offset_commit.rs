@@ -64,7 +64,7 @@ async fn commit(
     let from = Committer {
         member_id: &request.member_id,
         group_instance_id: request.group_instance_id.as_deref(),
-        generation_id_or_member_epoch: request.generation_id,
+        generation_id_or_member_epoch: request.generation_id_or_member_epoch,
         transactional: true,
         knows_member_epochs: false,
     };

@@ -78,7 +78,7 @@ impl Diagnostics {
     }
 
     async fn sample(self: &Arc<Self>) {
-        for round in 0.. {
+        for round in 0..usize::MAX {
             let due = ottla_runtime::beat::after(Duration::from_millis(INTERVAL_MS));
             tokio::time::sleep_until(due.into()).await;
             self.flush();

@@ -64,7 +64,7 @@ pub async fn run_plain(mut session: Session, target: Target) {
 /// Tries to write whenever the partition is read-only. The ledger fails the run if a leader appends the record.
 pub async fn intrude(stage: Stage, site: Site, target: Target) {
     let mut session = stage.session(site);
-    for sequence in 0.. {
+    for sequence in 0..u32::MAX {
         sleep_ms(random_range(1..600)).await;
         if !stage.sides(site, &target, |ledger, _| ledger.is_writable()) {
             let batch = new_batch(PLAIN, sequence..sequence + 1).encode();

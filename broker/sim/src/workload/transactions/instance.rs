@@ -158,7 +158,7 @@ impl Instance {
         candidates.retain(|it| {
             it.topic.as_str() == MAIN_TOPIC || it.is_compacted() || !(are_first || it.is_trimmed())
         });
-        candidates.choose_multiple(&mut rng(), random_range(2..4)).cloned().collect()
+        candidates.sample(&mut rng(), random_range(2..4)).cloned().collect()
     }
 
     pub fn set_producer(&mut self, producer: ProducerIdAndEpoch) {

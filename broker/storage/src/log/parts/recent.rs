@@ -52,7 +52,7 @@ impl RecentBytes {
     fn grow(&mut self, budget: &Arc<RecentBudget>, capacity: usize) {
         let more = capacity - self.bytes.capacity();
         let add = |used: usize| Some(used + more).filter(|sum| *sum <= budget.limit_bytes.load(Relaxed));
-        if more > 0 && budget.used_bytes.fetch_update(Relaxed, Relaxed, add).is_ok() {
+        if more > 0 && budget.used_bytes.try_update(Relaxed, Relaxed, add).is_ok() {
             self.budget.get_or_insert_with(|| budget.clone());
             self.bytes.reserve_exact(capacity - self.bytes.len());
         }

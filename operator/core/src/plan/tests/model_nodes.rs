@@ -89,7 +89,7 @@ impl Nodes {
 
     pub fn assert_can_return(&self, claim: &ClaimView, replaces_volume: bool) {
         let pool = PoolId::of(names::broker_of(&claim.name).unwrap());
-        let node = self.find(&self.templates[&pool], Some(claim).filter(|_| !replaces_volume));
+        let node = self.find(&self.templates[&pool], (!replaces_volume).then_some(claim));
         assert!(node.is_some() || self.has_stale_answers, "the pod of {} was stopped for good", claim.name);
     }
 

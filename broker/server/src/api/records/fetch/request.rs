@@ -32,7 +32,7 @@ pub struct FetchRequest {
     pub(super) max_bytes: i32,
     pub(super) isolation_level: i8,
     pub(super) header: SessionHeader,
-    pub(super) partitions: SmallVec<[(PartitionKey, FetchPartition); 1]>,
+    pub(super) partitions: SmallVec<(PartitionKey, FetchPartition), 1>,
     pub(super) forgotten: Vec<PartitionKey>,
     pub(super) rack: String,
     /// The consumer is a mirror, which asks for [`PartitionData::arrival_ms`].

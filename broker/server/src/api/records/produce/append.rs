@@ -45,7 +45,7 @@ pub(super) struct Appends<'a> {
     options: AppendOptions,
     pub(super) topics: Vec<TopicProduceResponse>,
     unverified: Vec<UnverifiedBatch>,
-    unacknowledged: SmallVec<[(Target, Wait); 1]>,
+    unacknowledged: SmallVec<(Target, Wait), 1>,
 }
 
 impl<'a> Appends<'a> {
