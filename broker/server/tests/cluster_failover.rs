@@ -37,8 +37,9 @@ impl Brokers {
 
     fn run(&mut self, id: usize) {
         // Cargo builds the example with the tests, in a sibling of their `deps` directory.
-        let program: PathBuf =
-            std::env::current_exe().unwrap().ancestors().nth(2).unwrap().join("examples/cluster_member");
+        let test = std::env::current_exe().unwrap();
+        let mut places = test.ancestors().map(|folder| folder.join("examples/cluster_member"));
+        let program = places.find(|path| path.exists()).expect("cargo test builds the examples");
         let voters: Vec<_> =
             self.ports.iter().enumerate().map(|(at, port)| format!("{}@127.0.0.1:{port}", at + 1)).collect();
         // The broker would read these variables as settings.

@@ -148,6 +148,14 @@ proptest! {
 }
 
 #[test]
+fn a_teams_topic_with_a_cleanup_record_gets_its_status() {
+    let plain = json!({"spec": {"clusterRef": {"name": "a"}}});
+    let mirror = json!({"spec": {"clusterRef": {"name": "a"}, "source": {"bootstrapServers": ["a"]}}});
+    let topic = json!({"spec": {"deletionPolicy": "Delete"}, "status": {}});
+    check(json!({"spec": {}}), vec![(topic, plain.clone(), plain, mirror); 2]);
+}
+
+#[test]
 fn a_status_with_an_impossible_broker_id_is_survived() {
     check(json!({"spec": {}, "status": {"brokers": [{"id": i32::MAX, "pod": ""}]}}), vec![]);
 }

@@ -173,7 +173,9 @@ pub async fn seconds(count: u64) {
 /// Stores a resource, and returns its path.
 pub fn put(fixture: &Fixture, kind: &str, namespace: &str, name: &str, spec: Value) -> String {
     let path = format!("/apis/ottla.dev/v1/namespaces/{namespace}/{}s/{name}", kind.to_lowercase());
-    let metadata = json!({"name": name, "namespace": namespace, "uid": path, "generation": 1});
+    // Like a real one, the uid can be part of an object's name.
+    let uid = format!("{kind}-{namespace}-{name}").to_lowercase();
+    let metadata = json!({"name": name, "namespace": namespace, "uid": uid, "generation": 1});
     fixture
         .kubernetes
         .put(&path, json!({"apiVersion": "ottla.dev/v1", "kind": kind, "metadata": metadata, "spec": spec}));
