@@ -29,7 +29,7 @@ class Topic:
     name: str
     partitions: int
 
-    def create(self, replicas: int = 1, is_tiered: bool = True) -> "Topic":
+    def create(self, replicas: int = 1, is_tiered: bool = True) -> Topic:
         configs = {"min.insync.replicas": min(2, replicas), "file.delete.delay.ms": 0, **(TIERED if is_tiered else {})}
         with self.broker.wire() as wire:
             answer = create_topic(wire, self.name, self.partitions, configs, replicas)

@@ -23,7 +23,7 @@ class Shape:
     record_bytes: int = 1000
     linger_ms: int = 0
 
-    def scaled(self, factor: float) -> "Shape":
+    def scaled(self, factor: float) -> Shape:
         return dataclasses.replace(self, rate=max(1, round(self.rate * factor)))
 
 

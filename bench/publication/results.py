@@ -63,7 +63,7 @@ class Results:
     runs: dict[str, Run]
 
     @staticmethod
-    def load() -> "Results":
+    def load() -> Results:
         stored = json.loads(STORED.read_text())
         return Results(Setup(**stored["setup"]), {name: Run(**run) for name, run in stored["runs"].items()})
 

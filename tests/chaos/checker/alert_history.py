@@ -114,7 +114,7 @@ class Moment:
     alerts: list[Alert] = field(default_factory=list)
 
     @classmethod
-    def from_json(cls, fields: dict[str, Any]) -> "Moment":
+    def from_json(cls, fields: dict[str, Any]) -> Moment:
         """The inverse of `dataclasses.asdict` and `json.dumps`."""
         nested = {
             "racks": {int(broker): rack for broker, rack in fields["racks"].items()},

@@ -179,7 +179,7 @@ class Drills:
         self.world.network.heal(rules)
 
     @contextlib.contextmanager
-    def _moving(self, name: str, *words: str) -> Iterator["Future[bool]"]:
+    def _moving(self, name: str, *words: str) -> Iterator[Future[bool]]:
         """Runs a throttled plan during the block, and then lets it finish quickly."""
         with self.world.operating(Operation(name)), ThreadPoolExecutor() as threads:
             command = threads.submit(self.world.ottla, "cluster", *words, "--execute", *THROTTLE, timeout=4 * TIMEOUT)
