@@ -6,7 +6,8 @@
 //!
 //! Invariants:
 //! - A node becomes a voter only after it has caught up as a learner.
-//! - If a replacement is available, it is promoted before the old voter is demoted.
+//! - If a replacement is available, it is promoted before the old voter is demoted, unless that voter is fenced and in
+//!   the same rack. The rest of the rack may be about to fail, and must not have half of the votes by then.
 //! - A voter is demoted or removed only if a majority of the others responds.
 //! - A starting broker stays fenced while [`has_pending_voters`], so that a cluster whose brokers are all ready
 //!   survives the loss of one broker and, if its layout allows it, of one rack.
@@ -126,7 +127,13 @@ fn next_departure(
     let blocks_spread = selection.voters.is_subset(voters) && improves_spread(nodes, voters, selection);
     let has_surplus = voters.len() > selection.seats || blocks_spread;
     let unselected = voters.difference(&selection.voters).copied().filter(|node| *node != leader);
-    let due = unselected.filter(|node| has_surplus || !nodes.is_registered(*node) || nodes.is_barred(*node));
+    let successor = next_promotion(nodes, voters, selection).filter(|_| voters.len() > 2);
+    let goes_first = |node| {
+        !nodes.is_running(node) && successor.is_some_and(|successor| nodes.share_rack(node, successor))
+    };
+    let due = unselected.filter(|node| {
+        has_surplus || !nodes.is_registered(*node) || nodes.is_barred(*node) || goes_first(*node)
+    });
     // An unregistered voter may exit for good at any time, so no other vote is given up while it has one.
     let has_unregistered = voters.iter().any(|node| *node != leader && !nodes.is_registered(*node));
     let due = due.filter(|node| !has_unregistered || !nodes.is_registered(*node));

@@ -71,6 +71,10 @@ impl<'a> Nodes<'a> {
         voters.iter().filter(|voter| self.rack(**voter) == Some(rack)).count()
     }
 
+    pub fn share_rack(&self, one: NodeId, other: NodeId) -> bool {
+        self.rack(one).is_some_and(|rack| self.rack(other) == Some(rack))
+    }
+
     /// True if a majority of `voters` remains without any one rack.
     pub fn are_spread(&self, voters: &BTreeSet<NodeId>) -> bool {
         let racks: Vec<Option<&str>> = voters.iter().map(|voter| self.rack(*voter)).collect();
@@ -151,7 +155,7 @@ impl<'a> Nodes<'a> {
         }
     }
 
-    fn is_running(&self, node: NodeId) -> bool {
+    pub fn is_running(&self, node: NodeId) -> bool {
         self.joining.contains(&node) || self.brokers.get(&node).is_some_and(|broker| !broker.fenced)
     }
 

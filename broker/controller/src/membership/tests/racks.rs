@@ -120,6 +120,23 @@ fn a_failed_voter_is_replaced_in_a_rack_with_room() {
 }
 
 #[test]
+fn the_rest_of_a_rack_may_fail_at_any_step_after_its_first_broker() {
+    for racks in ["aaaabc", "aabc", "aabbcc", "aaabbc", "aaabbbccc"] {
+        let of_rack =
+            |model: &Model| Vec::from_iter((0..racks.len() as i32).filter(|id| model.rack(*id) == 'a'));
+        for first in of_rack(&Model::founded(racks)) {
+            let mut model = Model::founded(racks);
+            model.settle();
+            model.fence(first);
+            while model.step() {
+                let is_safe = model.has_majority_without(&of_rack(&model));
+                assert!(is_safe, "{racks} without broker {first} has {:?}", model.membership);
+            }
+        }
+    }
+}
+
+#[test]
 fn with_two_racks_the_votes_of_a_failed_one_move_and_return() {
     let mut model = with_voters("aaaaabb", &[0, 1, 2, 5, 6]);
     (5..7).for_each(|id| model.fence(id));
