@@ -6,7 +6,7 @@ import pytest
 
 from harness.cli import Shell
 from harness.cluster import Cluster
-from harness.queues import ACCEPT, RELEASE, SETTINGS, Queue
+from harness.queues import ACCEPT, SETTINGS, Queue
 from harness.waiting import eventually
 
 pytestmark = [pytest.mark.ottla_only("job queues"), pytest.mark.own_security("the commands use plaintext")]
@@ -71,19 +71,3 @@ def test_a_worker_does_not_wait_at_an_empty_broker_while_another_has_a_job(queue
     queue.write([b"a"])
     assert there.wire.receive(waiting)["ErrorCode"] == 0
     assert here.fetch() == {0: 1}
-
-
-def test_a_key_keeps_its_order_through_a_retry_and_a_change_of_leader(tmp_path):
-    with Cluster(3, SETTINGS) as cluster:
-        cluster.create("q")
-        victim = cluster.leader("q")
-        bootstrap = next(broker.bootstrap for number, broker in cluster.brokers.items() if number != victim)
-        queue = Queue(Shell(tmp_path, bootstrap), bootstrap, "q").create("--order-by-key --prefetch 9 --backoff 0s")
-        member = queue.write([(key, b"v") for key in (b"a", b"a", b"b", b"b", b"b", None, None)]).member()
-        assert member.fetch() == {0: 1, 2: 1, 5: 1, 6: 1}
-        assert member.ack((0, 0, RELEASE), (2, 2, ACCEPT), (5, 6, ACCEPT)) == 0
-        cluster.brokers[victim].kill()
-        cluster.wait_unlisted(victim)
-        member = queue.member()
-        assert eventually(member.fetch, 60) == {0: 2, 3: 1}
-        assert member.fetch(acks=[(0, 0, ACCEPT)]) == {1: 1}

@@ -13,7 +13,6 @@ from harness.queues import (
     GROUP_CONFIG,
     REJECT,
     RELEASE,
-    RENEW,
     SETTINGS,
     Member,
     configure,
@@ -72,15 +71,6 @@ def test_malformed_requests_change_nothing(wire, topic, join):
     for acks in [(1, 0, 1)], [(0, 1, 1), (1, 2, 1)], [(0, 2, 1, 1)], [(0, 0, 9)], [(0, 0)], [(0, 2**63 - 1, 1)]:
         assert member.ack(*acks) == INVALID_REQUEST
     assert member.ack((0, 2, ACCEPT)) == 0
-
-
-def test_expired_locks_count_towards_the_delivery_limit(wire, topic, join):
-    configure(wire, topic, {"share.record.lock.duration.ms": 1000, "share.delivery.count.limit": 2})
-    fill(wire, topic, 1)
-    member = join()
-    assert (member.fetch(), member.fetch()) == ({0: 1}, {0: 2})
-    eventually(lambda: member.progress() == (1, 0))
-    assert member.ack((0, 0, RENEW)) == INVALID_RECORD_STATE
 
 
 def test_a_broken_connection_uses_up_a_delivery_and_the_first_closes_do_not(wire, topic, join):

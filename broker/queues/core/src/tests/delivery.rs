@@ -66,6 +66,45 @@ fn a_record_on_which_consumers_crash_or_throw_is_given_up_alone_at_every_limit()
 }
 
 #[test]
+fn an_expired_lock_counts_towards_the_delivery_limit() {
+    let mut world = World::with_records(Config { delivery_limit: 2, ..config() }, 1, 1);
+    for count in 1..=2 {
+        assert_eq!(world.fetch("a", 1), [(0..1, count)]);
+        world.wait(30_000);
+    }
+    assert_eq!((world.leader.start_offset(), world.leader.counts(0).dead), (1, 1));
+    assert_eq!(world.ack("a", 0..1, &[RENEW]), Err(ErrorCode::InvalidRecordState));
+}
+
+#[test]
+fn a_late_acknowledgement_counts_for_each_job_that_no_other_member_has_taken() {
+    let mut world = World::with_records(Config { has_job_rules: true, ..config() }, 1, 2);
+    world.fetch("slow", 2);
+    world.wait(30_000);
+    assert_eq!(world.fetch("other", 1), [(0..1, 2)]);
+    assert_eq!(world.ack("slow", 0..2, &[ACCEPT]), Err(ErrorCode::InvalidRecordState));
+    assert_eq!(world.ack("other", 0..1, &[ACCEPT]), Ok(()));
+    assert_eq!((world.leader.start_offset(), world.leader.counts(0).dead), (2, 0));
+}
+
+#[test]
+fn a_key_keeps_its_order_through_a_retry_and_a_change_of_leader() {
+    let mut world = World::new(Config { is_ordered: true, ..config() });
+    let keys = [Some(1), Some(1), Some(2), Some(2), Some(2), None, None];
+    world.log.append_records(&keys.map(|key| Produced { key, ..Produced::default() }), false);
+    assert_eq!(world.fetch("a", 9), [(0..1, 1), (2..3, 1), (5..7, 1)]);
+    for (offsets, kind) in [(0..1, RELEASE), (2..3, ACCEPT), (5..7, ACCEPT)] {
+        world.ack("a", offsets, &[kind]).unwrap();
+    }
+    world.write();
+    world.change_leader();
+    assert_eq!(world.fetch("b", 9), [(0..1, 2), (3..4, 1)]);
+    world.ack("b", 0..1, &[ACCEPT]).unwrap();
+    world.write();
+    assert_eq!(world.fetch("b", 9), [(1..2, 1)]);
+}
+
+#[test]
 fn a_job_that_succeeds_after_another_member_took_it_is_not_passed_on_again() {
     for accepted_after_ms in [0, 30_000] {
         let mut world = World::with_records(Config { has_job_rules: true, ..config() }, 1, 1);
