@@ -5,11 +5,11 @@ import signal
 import time
 
 import pytest
-from test_cluster_tier_last_copies import elect_and_wait_for_round
 
 from harness import disks
 from harness import partitions as at
 from harness.brokers import Ottla
+from harness.losses import elect_and_wait_for_round
 from harness.tiers import EARLIEST_LOCAL, KEEPING, MARKS, UPLOADING, numbered
 from harness.waiting import eventually
 

@@ -3,11 +3,11 @@
 import time
 
 import pytest
-from test_cluster_tier_last_copies import first_local_offsets
 
 from harness import disks
 from harness import partitions as at
 from harness.brokers import Ottla
+from harness.losses import first_local_offsets, start_kept
 from harness.mirror import metric
 from harness.tiers import KEEPING, MARKS, UPLOADING, numbered, wait_for_backups
 from harness.waiting import eventually
@@ -71,7 +71,6 @@ def test_a_deleted_bucket_is_filled_again_from_the_disks(start_tiered, bucket, p
         cluster = start_uploaded(start_tiered, proxied, make=make)
         delete_unseen(cluster, bucket, bucket_proxy)
         cluster.wait_problem("the bucket does not exist")
-        cluster.wait_problem("broker 2 has found damage")
         disks.leave_free(volume, 22)
         assert_kept_beyond_the_local_limit(cluster)
 
@@ -91,12 +90,12 @@ def test_a_deleted_bucket_can_be_put_back(start_tiered, bucket, proxied, bucket_
 
 
 def test_a_log_that_is_moved_while_the_bucket_is_gone_waits_for_it(start_tiered, bucket, proxied, bucket_proxy):
-    cluster = start_uploaded(start_tiered, proxied)
-    log_dir = cluster.brokers[3].partition_dir("t").parent
+    cluster = start_kept(start_tiered, proxied)
+    log_dir = cluster.brokers[1].partition_dir("t").parent
     saved = delete_unseen(cluster, bucket, bucket_proxy)
-    cluster.wait_problem("broker 3 has found damage")
-    cluster.move("t", [1, 2])
-    eventually(lambda: "no leader of t-0 has confirmed" in cluster.brokers[3].output(10_000), 60)
+    cluster.wait_problem("the bucket does not exist")
+    cluster.move("t", [3, 2])
+    eventually(lambda: "has confirmed the records of t-0" in cluster.brokers[1].output(10_000), 60)
     assert len(list(log_dir.glob("t-0.*-moved"))) == 1
     put_back(bucket, bucket_proxy, saved)
     eventually(lambda: not list(log_dir.glob("t-0.*-moved")), 60)

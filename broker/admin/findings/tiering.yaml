@@ -76,8 +76,8 @@ BucketDamaged:
   severity: critical
   text: broker {broker}{of_cluster} has found damage of {partitions} in the bucket
   remedy: >-
-    if the leader is still checking the objects, wait; otherwise let a follower that keeps the records
-    lead, or put back what the bucket has lost; see docs/troubleshoot/tiered-storage.md
+    let a follower that has the records lead, or put back what the bucket has lost; see
+    docs/troubleshoot/tiered-storage.md
   alert:
     expr: ottla_tier_damaged_partitions > 0
     for: 1m

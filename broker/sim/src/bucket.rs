@@ -47,6 +47,8 @@ impl BucketFault {
 pub enum Change {
     Created(String),
     Deleted(Vec<String>),
+    /// A broker has read the whole object.
+    Downloaded(BrokerId, String),
 }
 
 type Effect = Box<dyn FnOnce(&MemoryBucket) -> Option<Change> + Send>;
@@ -142,11 +144,12 @@ impl Client {
 
     fn request_pieces<T: Send + 'static>(
         &self,
+        change: Option<Change>,
         operation: impl FnOnce(&MemoryBucket) -> Result<Vec<T>, BucketError> + Send + 'static,
     ) -> Pieces<T> {
         let client = self.clone();
         let response = async move {
-            let mut pieces: Vec<_> = match client.request(None, operation).await {
+            let mut pieces: Vec<_> = match client.request(change, operation).await {
                 Ok(pieces) => pieces.into_iter().map(Ok).collect(),
                 Err(error) => vec![Err(error)],
             };
@@ -183,7 +186,8 @@ impl Bucket for Client {
 
     fn read(&self, name: &str, range: Option<Range<u64>>) -> Pieces<Bytes> {
         let name = name.to_owned();
-        self.request_pieces(move |content| {
+        let change = range.is_none().then(|| Change::Downloaded(self.broker, name.clone()));
+        self.request_pieces(change, move |content| {
             let bytes = at_once(content.get(&name, range, usize::MAX))?;
             Ok(bytes.chunks(random_range(100..2_000)).map(Bytes::copy_from_slice).collect())
         })
@@ -191,7 +195,7 @@ impl Bucket for Client {
 
     fn list(&self, folder: &str) -> Pieces<String> {
         let folder = folder.to_owned();
-        self.request_pieces(move |content| {
+        self.request_pieces(None, move |content| {
             let mut names: Vec<String> = at_once(content.list(&folder).try_collect())?;
             names.shuffle(&mut rng());
             Ok(names)

@@ -97,6 +97,8 @@ pub const BUGS: &[(&str, Profile, u64)] = &[
     ("tier-uploads-open-transactions", Tiers, 3),
     ("tier-trusts-uploads", Tiers, 4),
     ("tier-offloads-before-upload", Tiers, 1),
+    ("tier-trusts-the-manifest", Tiers, 1),
+    ("tier-confirms-without-checksum", Tiers, 1),
     ("tier-collects-own-objects-only", Tiers, 3),
     ("tier-starts-at-local-start", Tiers, 1),
     ("tier-ends-without-comparison", TieringOff, 0),

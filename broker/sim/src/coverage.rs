@@ -116,6 +116,10 @@ pub enum Path {
     TierSearchedByTime,
     /// A new leader took over a manifest with objects.
     TierClaimed,
+    /// A leader uploaded the records of a damaged object again.
+    TierRepaired,
+    /// A replica that had to skip records kept those of a damaged object in a stray log.
+    TierSetAside,
     TierExpiredByTime,
     TierExpiredBySize,
     /// An object of a deleted topic was removed.

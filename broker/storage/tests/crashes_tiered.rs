@@ -58,30 +58,19 @@ fn local_retention_keeps_the_log_start_and_all_that_is_not_uploaded() {
 }
 
 #[test]
-fn a_stored_loss_outlasts_a_crash_and_a_new_log_start() {
-    let scenario = |log: &mut Log| {
-        offload(log)?;
-        log.store_loss_end(30).ok()?;
-        log.store_loss_end(60).ok()?;
-        log.delete_records_before(10).ok().map(drop)
-    };
-    crash_everywhere(scenario, |log, has_finished| {
-        assert!([0, 30, 60].contains(&log.stored_loss_end()));
-        assert!(log.stored_loss_end() == 60 || log.log_start_offset() == 0);
-        assert!(log.log_start_offset() == 10 || !has_finished);
-    });
-}
-
-#[test]
-fn a_stored_loss_needs_no_flush() {
-    for seed in 1..8 {
-        let (mut machine, workload) = filled(seed, true);
-        let log = workload.log().unwrap();
-        log.lock().attach_tier(TIER_ID, 0).unwrap();
-        log.lock().store_loss_end(30).unwrap();
-        drop((log, workload));
+fn a_log_start_with_the_suffix_of_an_earlier_release_is_read_and_raised() {
+    let (mut machine, workload) = filled(0, false);
+    let log = workload.log().unwrap();
+    offload(&mut log.lock()).unwrap();
+    let dir = log.lock().dir().to_owned();
+    let record = format!(".ottla_tier.{TIER_ID}.0");
+    machine.disk.rename(&dir.join(&record), &dir.join(record + ".60")).unwrap();
+    drop((log, workload));
+    for (start_offset, next_offset) in [(0, 10), (10, 20)] {
         machine.crash();
-        assert_eq!(machine.start().get(&partition()).unwrap().lock().stored_loss_end(), 30);
+        let log = machine.start().get(&partition()).unwrap();
+        assert_eq!((log.lock().tier_id(), log.lock().log_start_offset()), (Some(TIER_ID), start_offset));
+        log.lock().delete_records_before(next_offset).unwrap();
     }
 }
 

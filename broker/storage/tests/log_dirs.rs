@@ -118,8 +118,10 @@ fn a_log_that_lost_synced_records_stays_offline_across_restarts() {
 fn a_moved_log_outlasts_a_restart_until_it_is_deleted_or_kept() {
     let (_root, paths, dirs) = fresh("boot");
     create(&dirs, 2);
+    let mut end_offset = 0;
     for index in 0..2 {
         append_many(&dirs, index, 3);
+        end_offset = dirs.get(&partition(index)).unwrap().lock().log_end_offset();
         assert!(dirs.move_out(&partition(index), 1_000).unwrap());
     }
     // The replica may come back meanwhile.
@@ -134,6 +136,7 @@ fn a_moved_log_outlasts_a_restart_until_it_is_deleted_or_kept() {
     moved.sort_by_key(|log| log.partition.partition);
     let records = MovedRecords { topic_id: topic(1), first_offset: 0 };
     assert_eq!(Vec::from_iter(moved.iter().map(|log| dirs.read_moved(log).unwrap())), [Some(records); 2]);
+    assert_eq!(dirs.end_of_moved(&moved[0]).unwrap(), end_offset);
     dirs.delete_moved(&moved[0]).unwrap();
     dirs.keep_moved(&moved[1]).unwrap();
     dirs.maintain(1_000);

@@ -85,13 +85,9 @@ pub enum TierRequest {
     DescribeReplicas {
         topic: String,
     },
-    /// Asks what the bucket has lost of a topic's partitions that the receiving broker leads.
-    DescribeLosses {
+    /// Asks where the receiving broker's logs of a topic begin.
+    DescribeLocalStarts {
         topic: String,
-    },
-    /// Asks for the first record that the receiving broker has of a partition on its disk.
-    DescribeLocalStart {
-        partition: TopicIdPartition,
     },
     /// Asks the leader of a partition to check the object that ends with `last_offset`.
     ReportDamage {
@@ -134,16 +130,10 @@ pub enum RestoreMode {
 pub enum TierResponse {
     Partitions(Vec<TieredPartition>),
     Replicas(Vec<TieredReplica>),
-    Losses(Vec<LossReport>),
-    LocalStart {
-        /// `None` if the replica has no record on its disk.
-        offset: Option<Offset>,
-    },
+    LocalStarts(Vec<LocalStart>),
     Restore(RestoreState),
     TakeOverPreview(TakeOverPreview),
-    Compared {
-        loss: Option<String>,
-    },
+    Compared { loss: Option<String> },
     Done {},
 }
 
@@ -221,26 +211,13 @@ pub struct TieredReplica {
     pub retained_offset: Offset,
 }
 
-/// What the leader of a partition knows of records that the bucket has lost.
+/// Where the log of one replica begins. Unlike a [`TieredReplica`], it promises nothing.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
-pub struct LossReport {
+pub struct LocalStart {
     pub partition: i32,
+    pub is_leader: bool,
     pub log_start_offset: Offset,
     pub local_start_offset: Offset,
-    /// No record from this offset on was last known to be lost. `None` if the leader has not heard from the bucket.
-    pub lost_end_offset: Option<Offset>,
-    pub assurance: Assurance,
-}
-
-/// How far the last report of the bucket's losses can be trusted.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
-#[serde(rename_all = "snake_case")]
-pub enum Assurance {
-    /// The present leader has not read the manifest. A leader of 0.5.0 has a second name for that.
-    #[serde(alias = "overdue")]
-    Pending,
-    /// The present leader has read the manifest.
-    Confirmed,
 }
 
 /// A broker's part of the health check.

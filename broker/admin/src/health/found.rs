@@ -569,7 +569,7 @@ pub(super) fn bucket_damaged(broker: impl Display, partitions: impl Display) -> 
         "BucketDamaged",
         Severity::Critical,
         format!("broker {broker} has found damage of {partitions} in the bucket"),
-        "if the leader is still checking the objects, wait; otherwise let a follower that keeps the records lead, or put back what the bucket has lost; see docs/troubleshoot/tiered-storage.md",
+        "let a follower that has the records lead, or put back what the bucket has lost; see docs/troubleshoot/tiered-storage.md",
     )
 }
 

@@ -6,7 +6,7 @@ use crate::error::ClientError;
 use ottla_protocol::cluster_admin::{AdminRequest, AdminResponse};
 use ottla_types::TopicIdPartition;
 use ottla_types::tier::{
-    LossReport, Restore, RestoreState, TakeOverPreview, TierRequest, TierResponse, TieredPartition,
+    LocalStart, Restore, RestoreState, TakeOverPreview, TierRequest, TierResponse, TieredPartition,
     TieredReplica,
 };
 use std::time::Duration;
@@ -39,27 +39,12 @@ impl Admin {
         }
     }
 
-    /// What the bucket has lost of a topic's partitions that one broker leads. This needs the permission
-    /// ClusterAction.
-    pub async fn bucket_losses(&self, broker: i32, topic: &str) -> Result<Vec<LossReport>, ClientError> {
-        let what = format!("the tiered partitions of broker {broker}");
-        let request = TierRequest::DescribeLosses { topic: topic.to_owned() };
+    /// Where one broker's logs of a topic begin. This needs the permission ClusterAction.
+    pub async fn local_starts(&self, broker: i32, topic: &str) -> Result<Vec<LocalStart>, ClientError> {
+        let what = format!("the replicas of broker {broker}");
+        let request = TierRequest::DescribeLocalStarts { topic: topic.to_owned() };
         match self.ask_broker(broker, &what, AdminRequest::Tier(request)).await? {
-            AdminResponse::Tier(TierResponse::Losses(reports)) => Ok(reports),
-            other => Err(unexpected(&what, &other)),
-        }
-    }
-
-    /// The offset of the first record on the disk of a replica, if it has any. This needs the permission ClusterAction.
-    pub async fn first_local_offset(
-        &self,
-        broker: i32,
-        partition: TopicIdPartition,
-    ) -> Result<Option<i64>, ClientError> {
-        let what = format!("the replica of broker {broker}");
-        let request = TierRequest::DescribeLocalStart { partition };
-        match self.ask_broker(broker, &what, AdminRequest::Tier(request)).await? {
-            AdminResponse::Tier(TierResponse::LocalStart { offset }) => Ok(offset),
+            AdminResponse::Tier(TierResponse::LocalStarts(starts)) => Ok(starts),
             other => Err(unexpected(&what, &other)),
         }
     }

@@ -163,10 +163,6 @@ pub struct Tiered {
     pub tier_id: u64,
     /// The bucket has the records below this offset. With `OFFSET_MOVED_TO_TIERED_STORAGE`, the follower starts here.
     pub offset: i64,
-    /// The bucket has lost records below this offset, and none from here on. `None` if the leader does not know yet.
-    pub lost_end_offset: Option<i64>,
-    /// The last leader epoch in which the leader has found its uploads in the manifest, or -1.
-    pub confirmed_epoch: i32,
 }
 
 impl Tiered {
@@ -174,12 +170,7 @@ impl Tiered {
 
     /// Reads the content of the tagged field.
     pub fn read(field: &mut Reader) -> Result<Self, WireError> {
-        Ok(Self {
-            tier_id: field.i64()?.cast_unsigned(),
-            offset: field.i64()?,
-            lost_end_offset: Some(field.i64()?).filter(|offset| *offset >= 0),
-            confirmed_epoch: field.i32()?,
-        })
+        Ok(Self { tier_id: field.i64()?.cast_unsigned(), offset: field.i64()? })
     }
 }
 
@@ -423,8 +414,9 @@ fn put_partition_tags(out: &mut impl Sink, partition: &PartitionData) {
         out.varint(8 + 8 + 8 + 4);
         out.i64(tiered.tier_id.cast_signed());
         out.i64(tiered.offset);
-        out.i64(tiered.lost_end_offset.unwrap_or(-1));
-        out.i32(tiered.confirmed_epoch);
+        // A follower of 0.5.0 reads two more fields. These values make it keep its records.
+        out.i64(-1);
+        out.i32(-1);
     }
     if let Some(time_ms) = partition.arrival_ms {
         out.varint(PartitionData::ARRIVAL_TAG as usize);

@@ -36,12 +36,7 @@ fn partitions() -> impl Strategy<Value = PartitionData> {
                 .1
                 .map(|(leader_id, leader_epoch)| LeaderAndEpoch { leader_id, leader_epoch }),
             replicated: extras.0.map(|(partition_epoch, offset)| Replicated { partition_epoch, offset }),
-            tiered: extras.0.map(|(_, offset)| Tiered {
-                tier_id: 7,
-                offset,
-                lost_end_offset: None,
-                confirmed_epoch: 8,
-            }),
+            tiered: extras.0.map(|(_, offset)| Tiered { tier_id: 7, offset }),
             purged_offset: extras.1.map(|_| offsets.0),
             arrival_ms: extras.1.map(|_| offsets.1),
             records,

@@ -79,6 +79,8 @@ pub enum Fault {
     Lasting(Cause),
     Disaster(Disaster),
     Bucket(BucketFault),
+    /// The bucket loses, shortens or changes some objects, until they are repaired or put back.
+    DamageObjects,
 }
 
 /// Why the clients of a partition keep failing.

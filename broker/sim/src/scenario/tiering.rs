@@ -62,6 +62,7 @@ impl Scenario {
         scenario.retention =
             Some(RetentionLimits::new(random_range(4_000..12_000), random_range(3_000..15_000)));
         scenario.faults.extend([Errors, Slowness, LostResponses, Corruption, Outage].map(Fault::Bucket));
+        scenario.faults.extend([Fault::DamageObjects; 3]);
         if random_bool(0.3) {
             scenario.shape.log_dirs = 2;
             scenario.operations.push(Operation::MoveReplicas);

@@ -135,6 +135,7 @@ impl World {
             Fault::Lasting(cause) => self.run_lasting_outage(cause)?,
             Fault::Disaster(disaster) => self.strike(disaster, broker, ms)?,
             Fault::Bucket(fault) => self.impair_bucket(fault, broker, ms)?,
+            Fault::DamageObjects => self.damage_objects(ms)?,
             Fault::StepClock => host.clock.wall_offset_ms += random_range(-7_200_000..7_200_000),
         }
         Some(())

@@ -2,12 +2,13 @@
 
 use super::World;
 use crate::bucket::BucketFault;
-use crate::invariants::tiers::{manifests, replicas};
+use crate::invariants::tiers::{losses, manifests, replicas};
 use crate::scenario::{FAULT_PHASE_MS, Fault, SESSION_TIMEOUT_MS};
 use crate::system::now_ms;
 use crate::workload::TRIMMED_TOPIC;
 use ottla_types::BrokerId;
-use rand::{random_bool, random_range};
+use rand::seq::IndexedRandom;
+use rand::{random_bool, random_range, rng};
 
 impl World {
     pub(super) fn connect_bucket(&mut self) {
@@ -19,12 +20,14 @@ impl World {
     pub(super) fn step_bucket(&self) {
         let Some(store) = &self.store else { return };
         store.tick(|change| manifests::observe(&mut self.history.lock(), &store.content, change));
+        store.content.objects.lock().extend(losses::due_back(&mut self.history.lock()));
     }
 
     /// Must follow the broker's step at once, because retention is judged by the broker's clock.
     pub(super) fn check_tiered_replicas(&self, broker: BrokerId) {
         if self.store.is_some() {
             replicas::check_all(&mut self.history.lock(), &self.scenario, broker);
+            losses::check(&mut self.history.lock(), broker);
         }
     }
 
@@ -50,6 +53,29 @@ impl World {
         if let Some(store) = &self.store {
             store.impair(leader, BucketFault::Outage, now_ms() + ms);
         }
+    }
+
+    /// Damages some of the objects that a replica still has on its disk, or had a moment ago.
+    pub(super) fn damage_objects(&self, ms: u64) -> Option<()> {
+        let store = self.store.as_ref()?;
+        let mut history = self.history.lock();
+        let candidates = losses::candidates(&history);
+        for (id, name) in candidates.sample(&mut rng(), random_range(1..8)) {
+            let mut objects = store.content.objects.lock();
+            let content = objects.remove(name).expect("the latest manifest names only existing objects");
+            let mut damaged = content.to_vec();
+            let position = random_range(0..damaged.len());
+            match random_range(0..4) {
+                0 => damaged.truncate(position),
+                _ => damaged[position] ^= 1,
+            }
+            if random_bool(0.75) {
+                objects.insert(name.clone(), damaged.into());
+            }
+            let until_ms = FAULT_PHASE_MS.end.min(now_ms() + 3 * ms);
+            history.partition(*id).tier.losses.insert(name.clone(), losses::Loss::new(content, until_ms));
+        }
+        candidates.first().map(drop)
     }
 
     /// Strikes the requests of `broker`, or those of all brokers.

@@ -4,6 +4,7 @@ use super::LogDirs;
 use crate::error::{DiskError, IoContext};
 use crate::log::Log;
 use crate::names;
+use crate::segment::scan::{BatchScan, ScanStep};
 use crate::stored;
 use ottla_types::{Offset, TimestampMs, TopicId, TopicPartition};
 use std::path::{Path, PathBuf};
@@ -63,9 +64,28 @@ impl LogDirs {
     /// Returns `None` if the log has lost its topic id or its segments.
     pub fn read_moved(&self, log: &MovedLog) -> Result<Option<MovedRecords>, DiskError> {
         let Some(topic_id) = Log::read_topic_id(&*self.disk, &log.path)? else { return Ok(None) };
+        let first_segment = self.segments_of_moved(log)?.into_iter().min();
+        Ok(first_segment.map(|(first_offset, _)| MovedRecords { topic_id, first_offset }))
+    }
+
+    /// The offset after the last record that can be read. This reads all headers of the last segment.
+    pub fn end_of_moved(&self, log: &MovedLog) -> Result<Offset, DiskError> {
+        let Some((mut end_offset, path)) = self.segments_of_moved(log)?.into_iter().max() else {
+            return Ok(0);
+        };
+        let file = self.disk.open(&path).during("open", &path)?;
+        let mut scan = BatchScan::new(&*file, 0, file.len().during("read", &path)?, end_offset);
+        while let ScanStep::Batch { header, .. } = scan.step().during("read", &path)? {
+            end_offset = header.next_offset();
+        }
+        Ok(end_offset)
+    }
+
+    /// The base offset and the path of each segment.
+    fn segments_of_moved(&self, log: &MovedLog) -> Result<Vec<(Offset, PathBuf)>, DiskError> {
         let entries = self.disk.list(&log.path).during("list", &log.path)?;
-        let base_offsets = entries.iter().filter_map(|entry| names::segment_offset(&entry.name, names::LOG));
-        Ok(base_offsets.min().map(|first_offset| MovedRecords { topic_id, first_offset }))
+        let segment = |name: &str| Some((names::segment_offset(name, names::LOG)?, log.path.join(name)));
+        Ok(entries.iter().filter_map(|entry| segment(&entry.name)).collect())
     }
 
     /// Needs no free space.

@@ -3,8 +3,7 @@
 //! Everywhere else in this crate, the start of a log is its *local* start offset. A tiered log adds an earlier log
 //! start offset, and keeps the leader epochs from there on. Like the [bounds](super::bounds), that offset is recorded
 //! in the name of an empty file. It is raised before the local start and lowered after it, so that a crash never makes
-//! the log claim records that were not uploaded. While the bucket has lost records, the name also has the end of that
-//! loss.
+//! the log claim records that were not uploaded.
 
 use super::Log;
 use super::parts::ProducerSnapshots;
@@ -21,8 +20,8 @@ pub(super) struct Remote {
     /// The offset in the name of the file, which the directory's checkpoint can exceed after a power loss.
     recorded_start: Offset,
     pub start: Offset,
-    /// See [`Log::stored_loss_end`].
-    loss_end: Offset,
+    /// A further offset in the name of a file that 0.5.0 wrote, or 0. It has no meaning, and the next name lacks it.
+    suffix: Offset,
     /// The bucket is known to have the records below this offset. It is not stored.
     tiered_end: Offset,
     /// See [`Log::mark_tier_ended`]. It is not stored.
@@ -35,15 +34,14 @@ impl Remote {
         let mut fields = name.strip_prefix(names::TIER)?.split('.');
         let tier_id = fields.next()?.parse().ok()?;
         let start = parse_offset(fields.next()?)?;
-        let loss_end = fields.next().map_or(Some(0), parse_offset)?;
-        let remote =
-            Self { tier_id, recorded_start: start, start, loss_end, tiered_end: 0, has_ended: false };
+        let suffix = fields.next().map_or(Some(0), parse_offset)?;
+        let remote = Self { tier_id, recorded_start: start, start, suffix, tiered_end: 0, has_ended: false };
         (remote.file_name() == name).then_some(remote)
     }
 
     pub fn file_name(self) -> String {
         let name = format!("{}{}.{}", names::TIER, self.tier_id, self.recorded_start);
-        if self.loss_end == 0 { name } else { format!("{name}.{}", self.loss_end) }
+        if self.suffix == 0 { name } else { format!("{name}.{}", self.suffix) }
     }
 }
 
@@ -100,25 +98,6 @@ impl Log {
         self.check_online()?;
         let attached = self.record_tier(tier_id, log_start_offset.min(self.offsets.start()));
         Ok(self.report_disk_error(attached)?)
-    }
-
-    /// The offset of the last [`Self::store_loss_end`], or 0.
-    #[must_use]
-    pub fn stored_loss_end(&self) -> Offset {
-        self.remote.as_ref().map_or(0, |remote| remote.loss_end)
-    }
-
-    /// Records that the bucket may lack records below `loss_end`. A log that is not attached records nothing.
-    pub fn store_loss_end(&mut self, loss_end: Offset) -> Result<(), LogError> {
-        assert!(loss_end >= 0, "the name of the file could not be parsed");
-        let Some(&old) = self.remote.as_deref().filter(|old| old.loss_end != loss_end) else { return Ok(()) };
-        self.check_online()?;
-        let mut stored = self.replace_remote(Remote { loss_end, ..old });
-        // An idle log may never be flushed. A loss that comes back after a power loss only causes another audit.
-        if loss_end > old.loss_end {
-            stored = stored.and_then(|()| self.log_dir.disk().sync_dir(&self.dir).during("sync", &self.dir));
-        }
-        Ok(self.report_disk_error(stored)?)
     }
 
     /// Notes that the bucket has given up its records. Unlike [`Self::detach_tier`], this keeps the stored log start
@@ -214,7 +193,6 @@ impl Log {
         let Some(tier_id) = original.tier_id() else { return self.detach_tier() };
         self.attach_tier(tier_id, original.log_start_offset())?;
         self.set_tiered_end_offset(original.tiered_end_offset());
-        self.store_loss_end(original.stored_loss_end())?;
         if original.is_short() {
             self.mark_tier_ended();
         }
@@ -254,7 +232,7 @@ impl Log {
             tier_id,
             recorded_start: start,
             start,
-            loss_end: same_tier.map_or(0, |old| old.loss_end),
+            suffix: 0,
             tiered_end: same_tier.map_or(0, |old| old.tiered_end),
             has_ended: same_tier.is_some_and(|old| old.has_ended),
         };

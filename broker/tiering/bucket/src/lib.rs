@@ -3,21 +3,20 @@
 //! [`store`] reaches real buckets. All other modules work on the [`Bucket`] trait and read no clock, so the
 //! simulation runs them unchanged.
 
-pub mod audit;
 pub mod backup;
 mod bucket;
 pub mod collect;
+pub mod confirmation;
+pub mod damage;
 mod error;
 mod frame;
 pub mod history;
 pub mod locate;
 pub mod manifest;
 mod memory;
-pub mod moved;
 pub mod names;
 pub mod object;
 pub mod owner;
-pub mod presence;
 pub mod probe;
 pub mod reconcile;
 pub mod roll_call;

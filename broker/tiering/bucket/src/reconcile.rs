@@ -93,7 +93,7 @@ pub fn bridge_gap(manifest: &mut Manifest, log: &LocalLog, author: Author, id: u
         ..Entry::default()
     };
     manifest.push(entry, &log.history);
-    manifest.note_loss(entry.end_offset);
+    manifest.note_damaged(entry.base_offset);
 }
 
 /// Describes what a new owner with this log would remove from the bucket, or could not read.

@@ -1,13 +1,12 @@
-//! Passes damage that any replica has met in the bucket on to the leader, and from there to all replicas.
+//! Passes damage that any replica has met in the bucket on to the leader, which repairs and reports it.
 //!
-//! Until the leader has recorded a loss in the manifest, the loss is only a *suspicion*. A suspicion already stops
-//! local deletions, makes the leader's collection run at once, and passes to the next leader.
+//! Until the leader has checked the object, the damage is only a *suspicion*. No record depends on a suspicion's
+//! arrival, because each replica asks the bucket itself before it gives up records.
 
 use super::remote_log::RemoteLog;
-use super::stored_loss::HANDOVER_MS;
 use super::{Tier, blocking, within_timeout};
 use ottla_bucket::TierError;
-use ottla_bucket::manifest::{Entry, Manifest};
+use ottla_bucket::manifest::Manifest;
 use ottla_replication::replicas::read::CachePriority;
 use ottla_types::{Offset, TopicIdPartition};
 use std::sync::Arc;
@@ -24,25 +23,9 @@ impl RemoteLog {
             status.unreadable = Some((offset, damage.clone()));
         }
     }
-
-    /// Suspects the end of a loss that an earlier leader has reported, but has not written into `manifest`.
-    pub fn inherit_suspicion(&self, manifest: &Manifest) -> Result<(), TierError> {
-        let reported_end = self.lock()?.tier.lost_end_offset.unwrap_or(0);
-        if reported_end > manifest.lost_end_offset {
-            let mut status = self.status.lock();
-            status.suspect_offset = status.suspect_offset.max(Some(reported_end - 1));
-        }
-        Ok(())
-    }
 }
 
 impl Tier {
-    /// Downloads `object` past the cache, and fails if it is missing or damaged.
-    pub(super) async fn verify_object(&self, log: &RemoteLog, object: &Entry) -> Result<(), TierError> {
-        let _verifying = self.verifications.acquire().await;
-        log.folder.download(object).finish().await.map(drop)
-    }
-
     /// Reports damage at `offset` of `manifest`, which must be the latest one.
     pub(super) async fn report_damage(
         &self,
@@ -56,7 +39,9 @@ impl Tier {
             Ok(Some(object)) => object.end_offset - 1,
             Ok(None) | Err(_) => offset,
         };
-        self.suspect(log, last_offset)?;
+        // This fails if the topic was deleted, together with its objects.
+        drop(log.lock()?);
+        self.suspect(log, last_offset);
         log.note_damage(offset, damage);
         Ok(())
     }
@@ -77,28 +62,17 @@ impl Tier {
     }
 
     /// Has the leader check the object that ends with `last_offset`, unless its damage is known.
-    pub(super) fn suspect(&self, log: &RemoteLog, last_offset: Offset) -> Result<(), TierError> {
+    pub(super) fn suspect(&self, log: &RemoteLog, last_offset: Offset) {
         // A cluster that only reads its bucket can neither record nor repair a loss.
         if self.rights().owner().is_none() {
-            return Ok(());
+            return;
         }
-        let state = log.lock()?;
-        let is_leader = state.leader().is_ok();
-        let is_covered = state.tier.lost_end_offset > Some(last_offset);
-        drop(state);
-        {
-            let mut status = log.status.lock();
-            let was_met = status.unreadable.as_ref().is_some_and(|(offset, _)| *offset <= last_offset);
-            if is_covered && was_met {
-                return Ok(());
-            }
+        let mut status = log.status.lock();
+        let was_met = status.unreadable.as_ref().is_some_and(|(offset, _)| *offset <= last_offset);
+        if !(was_met && last_offset < status.damage_end_offset) {
             status.suspect_offset = status.suspect_offset.max(Some(last_offset));
+            self.has_work.notify_one();
         }
-        if is_leader {
-            log.report_loss(last_offset + 1)?;
-        }
-        self.has_work.notify_one();
-        Ok(())
     }
 
     /// Takes over a follower's suspicion.
@@ -120,7 +94,10 @@ impl Tier {
         let is_in_log = (local.log_start_offset()..local.log_end_offset()).contains(&last_offset);
         drop(local);
         drop(state);
-        if is_in_log { self.suspect(&log, last_offset) } else { Ok(()) }
+        if is_in_log {
+            self.suspect(&log, last_offset);
+        }
+        Ok(())
     }
 
     /// Hands a follower's suspicion to its leader.
@@ -133,9 +110,7 @@ impl Tier {
         }
         let admin = within_timeout(self.own_cluster()).await?;
         within_timeout(admin.report_bucket_damage(leader.0, id, last_offset)).await?;
-        let mut status = log.status.lock();
-        status.suspect_offset.take_if(|offset| *offset == last_offset);
-        status.handed_over_until_ms = self.broker.clock.now_ms() + HANDOVER_MS;
+        log.status.lock().suspect_offset.take_if(|offset| *offset == last_offset);
         Ok(())
     }
 

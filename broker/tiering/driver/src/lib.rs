@@ -7,11 +7,11 @@ mod access;
 mod backups;
 mod cache;
 mod checkpoints;
+mod confirmation;
 mod coordinators;
 mod damage;
 mod describe;
 mod fork;
-mod last_copies;
 mod leader;
 mod log_start;
 mod manifests;
@@ -28,7 +28,6 @@ mod restore_plan;
 mod resume;
 mod roll_call;
 mod rollback;
-mod stored_loss;
 mod supervisor;
 mod takeover;
 mod turn_off;
@@ -135,6 +134,10 @@ impl Failure {
         self.0.as_ref().filter(|(since_ms, _)| now_ms >= since_ms + REPORT_AFTER_MS).map(|(_, error)| error)
     }
 
+    fn damage(&self) -> Option<&TierError> {
+        self.0.as_ref().map(|(_, error)| error).filter(|error| matches!(error, TierError::Damaged(_)))
+    }
+
     /// The pause before the next attempt grows with the time that the failures have lasted.
     fn pause_ms(&self, now_ms: u64) -> u64 {
         self.0
@@ -212,13 +215,7 @@ impl Tier {
         let first_claim = image.bucket_claim().map_or(0, |claim| claim.number);
         let serial = self.next_serial.fetch_add(1, Relaxed);
         let log = Arc::new(RemoteLog::new(replica.clone(), stamp, serial, folder, first_claim));
-        if let Some(earlier) = logs.insert(replica.id, log.clone())
-            && earlier.stamp.tier_id == stamp.tier_id
-        {
-            // The earlier leader may have been unable to record this damage, and no reader may meet it again.
-            let suspect_offset = earlier.status.lock().suspect_offset;
-            log.status.lock().suspect_offset = suspect_offset;
-        }
+        logs.insert(replica.id, log.clone());
         log
     }
 

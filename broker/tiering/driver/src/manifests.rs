@@ -4,7 +4,7 @@ use futures::stream::BoxStream;
 use futures::{StreamExt, TryStreamExt, stream};
 use ottla_bucket::manifest::{Manifest, PageCache, Pages};
 use ottla_bucket::names::{self, Folder};
-use ottla_bucket::{Bucket, TierError, audit, collect};
+use ottla_bucket::{Bucket, TierError, collect, damage};
 use ottla_metadata::Image;
 use ottla_types::{TopicId, TopicIdPartition};
 use std::collections::BTreeSet;
@@ -83,7 +83,7 @@ async fn inspect(folder: &Folder) -> Result<(Manifest, Option<String>), TierErro
 
 async fn check_objects(manifest: &Manifest, pages: Pages<'_>) -> Result<(), TierError> {
     collect::check_presence(manifest, pages).await?;
-    audit::check_recorded_damage(manifest, pages).await
+    damage::check_recorded_damage(manifest, pages).await
 }
 
 /// The partitions of each topic come in order.

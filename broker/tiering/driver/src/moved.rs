@@ -1,28 +1,29 @@
-//! Deletes the log of a replica that was reassigned, or keeps it as a stray log, once the partition's leader has said
-//! what the bucket has lost. See [`ottla_bucket::moved`] for the rule.
+//! Deletes the log of a replica that was reassigned, or keeps it as a stray log.
+//!
+//! The partition's leader answers for the records on its own disk, and the bucket has to [confirm](confirmation) the rest.
 
 use super::{Failure, Tier, blocking, within_timeout};
 use futures::future;
-use ottla_bucket::manifest::Pages;
-use ottla_bucket::moved::{Fate, fate};
+use ottla_bucket::TierError;
+use ottla_bucket::confirmation::{self, Fate};
+use ottla_bucket::history::History;
+use ottla_bucket::manifest::Manifest;
 use ottla_bucket::names::Folder;
-use ottla_bucket::{TierError, presence};
 use ottla_client::Admin;
 use ottla_metadata::Image;
 use ottla_node::network::LogLimit;
 use ottla_replication::replicas::Partition;
 use ottla_storage::{MovedLog, MovedRecords};
-use ottla_types::tier::{Assurance, LossReport};
+use ottla_types::tier::LocalStart;
 use ottla_types::{BrokerId, Offset, TopicIdPartition};
 use std::collections::BTreeMap;
 use std::ops::Range;
 use std::sync::Arc;
 use std::time::Duration;
 
-/// The moved logs of one leader, by the name of their topic.
-type Questions = BTreeMap<Arc<str>, Vec<(MovedLog, MovedRecords)>>;
+/// The moved logs of one leader, with the names of their topics.
+type Questions = Vec<(Arc<str>, MovedLog, MovedRecords)>;
 
-/// A [`Fate`] that needs no further request.
 enum Verdict {
     Delete,
     Keep,
@@ -32,28 +33,6 @@ enum Verdict {
 enum Step {
     Apply(Verdict),
     Ask { leader: BrokerId, topic: Arc<str>, records: MovedRecords },
-}
-
-/// What a leader has last reported about the partitions of one topic.
-struct Inquiry<'a> {
-    admin: &'a Admin,
-    leader: BrokerId,
-    topic: Arc<str>,
-    reports: Vec<LossReport>,
-}
-
-impl Inquiry<'_> {
-    async fn refresh(&mut self) -> Result<(), TierError> {
-        // If the request fails, the earlier reports must not decide about the next log.
-        self.reports.clear();
-        self.reports = within_timeout(self.admin.bucket_losses(self.leader.0, &self.topic)).await?;
-        Ok(())
-    }
-
-    fn fate(&self, partition: i32, first_offset: Offset) -> Fate {
-        let report = self.reports.iter().find(|report| report.partition == partition);
-        report.map_or(Fate::Wait, |report| fate(first_offset, report))
-    }
 }
 
 impl Tier {
@@ -86,7 +65,7 @@ impl Tier {
         for log in logs {
             match self.next_step(&log).await {
                 Ok(Step::Ask { leader, topic, records }) => {
-                    by_leader.entry(leader).or_default().entry(topic).or_default().push((log, records));
+                    by_leader.entry(leader).or_default().push((topic, log, records));
                 }
                 Ok(Step::Apply(verdict)) => outcome = outcome.and(self.apply(log, verdict).await),
                 Err(error) => outcome = outcome.and(Err(error)),
@@ -107,61 +86,52 @@ impl Tier {
     async fn ask_leader(&self, leader: BrokerId, questions: Questions) -> Result<(), TierError> {
         let admin = within_timeout(self.own_cluster()).await?;
         let mut outcome = Ok(());
-        for (topic, logs) in questions {
-            let mut inquiry = Inquiry { admin: &admin, leader, topic, reports: Vec::new() };
-            inquiry.refresh().await?;
-            for (log, records) in logs {
-                let settled = match self.judge(&mut inquiry, &log, records).await {
-                    Ok(verdict) => self.apply(log, verdict).await,
-                    Err(error) => Err(error),
-                };
-                outcome = outcome.and(settled);
-            }
+        for (topic, log, records) in questions {
+            // An answer from before the last confirmation could be hours old.
+            let answers = within_timeout(admin.local_starts(leader.0, &topic)).await?;
+            let led = answers.iter().find(|it| it.partition == log.partition.partition && it.is_leader);
+            let verdict = match led.map(|led| only_in_bucket(records.first_offset, led)) {
+                Some(offsets) if offsets.is_empty() => Ok(Verdict::Delete),
+                Some(offsets) => self.confirm_moved(&admin, leader, &log, records, offsets).await,
+                None => Ok(Verdict::Wait),
+            };
+            outcome = outcome.and(async { self.apply(log, verdict?).await }.await);
         }
         outcome
     }
 
-    async fn judge(
-        &self,
-        inquiry: &mut Inquiry<'_>,
-        log: &MovedLog,
-        records: MovedRecords,
-    ) -> Result<Verdict, TierError> {
-        let id = TopicIdPartition { topic_id: records.topic_id, partition: log.partition.partition };
-        if let Fate::Confirm(offsets) = inquiry.fate(id.partition, records.first_offset) {
-            if !self.confirm_moved(inquiry, id, offsets).await? {
-                return Ok(Verdict::Wait);
-            }
-            // A confirmation can be slow, and does not see the damaged content that a reader may have met meanwhile.
-            inquiry.refresh().await?;
-        }
-        Ok(match inquiry.fate(id.partition, records.first_offset) {
-            // If the leader has deleted more records during the confirmation, it has confirmed those itself.
-            Fate::Delete | Fate::Confirm(_) => Verdict::Delete,
-            Fate::Keep => Verdict::Keep,
-            Fate::Wait => Verdict::Wait,
-        })
-    }
-
-    /// False if the bucket cannot be asked. If an object is missing, the leader's next report shows whether that leader
-    /// could repair it.
     async fn confirm_moved(
         &self,
-        inquiry: &Inquiry<'_>,
-        id: TopicIdPartition,
+        admin: &Admin,
+        leader: BrokerId,
+        log: &MovedLog,
+        records: MovedRecords,
         offsets: Range<Offset>,
-    ) -> Result<bool, TierError> {
+    ) -> Result<Verdict, TierError> {
+        let id = TopicIdPartition { topic_id: records.topic_id, partition: log.partition.partition };
         let image = self.broker.metadata.image();
         // A request that hangs would delay the other logs. In a wrong bucket, every object would seem to be missing.
         let Some(tier_id) = image.tier_id(id.topic_id).filter(|_| self.has_passed_check()) else {
-            return Ok(false);
+            return Ok(Verdict::Wait);
         };
         let folder = Folder::new(self.bucket.clone(), image.bucket_root(), id, tier_id);
         drop(image);
-        let pages = Pages { folder: &folder, cache: &self.page_cache };
-        let Some(missing) = presence::find_missing(pages, offsets).await? else { return Ok(true) };
-        within_timeout(inquiry.admin.report_bucket_damage(inquiry.leader.0, id, missing.last_offset)).await?;
-        Err(missing.damage)
+        let (dirs, moved) = (self.broker.dirs.clone(), log.clone());
+        let end_offset = blocking(move || dirs.end_of_moved(&moved).map_err(TierError::unavailable)).await?;
+        let offsets = offsets.start..offsets.end.min(end_offset);
+        let history = History { epochs: Vec::new(), end_offset };
+        match confirmation::fate(&folder, Manifest::load(&folder).await, &history, offsets).await {
+            Fate::Delete => Ok(Verdict::Delete),
+            Fate::Wait(error) => Err(error),
+            // The topic may have been deleted, together with its objects.
+            Fate::Keep(_) if self.broker.metadata.image().tier_id(id.topic_id) != Some(tier_id) => {
+                Ok(Verdict::Wait)
+            }
+            Fate::Keep(missing) => {
+                within_timeout(admin.report_bucket_damage(leader.0, id, missing.last_offset)).await?;
+                Ok(Verdict::Keep)
+            }
+        }
     }
 
     async fn apply(&self, log: MovedLog, verdict: Verdict) -> Result<(), TierError> {
@@ -172,22 +142,26 @@ impl Tier {
             }
             Verdict::Keep => blocking(move || dirs.keep_moved(&log).map_err(TierError::unavailable)).await,
             Verdict::Wait => Err(TierError::Unavailable(format!(
-                "no leader of {} has confirmed that the bucket has its records",
+                "neither the leader nor the bucket has confirmed the records of {}",
                 log.partition
             ))),
         }
     }
 
-    /// Leaves out the partitions that this broker does not lead, or whose disk hangs or has failed.
-    pub async fn describe_losses(&self, topic: &str) -> Result<Vec<LossReport>, TierError> {
+    /// Leaves out the replicas whose disk hangs or has failed.
+    pub async fn describe_local_starts(&self, topic: &str) -> Result<Vec<LocalStart>, TierError> {
         if !self.has_current_metadata() {
             return Err(TierError::unavailable("the broker may have missed an election"));
         }
         let Some(topic) = self.broker.replicas.topic(topic) else { return Ok(Vec::new()) };
-        let now_ms = self.broker.clock.now_ms();
-        blocking(move || Ok(topic.partitions().iter().filter_map(|it| report_loss(it, now_ms)).collect()))
+        blocking(move || Ok(topic.partitions().iter().filter_map(|replica| describe(replica)).collect()))
             .await
     }
+}
+
+/// The offsets from `first_offset` on that the partition still has, and that its leader lacks.
+fn only_in_bucket(first_offset: Offset, leader: &LocalStart) -> Range<Offset> {
+    first_offset.max(leader.log_start_offset)..leader.local_start_offset
 }
 
 fn step_by_metadata(image: &Image, partition: i32, records: MovedRecords) -> Step {
@@ -209,14 +183,25 @@ fn step_by_metadata(image: &Image, partition: i32, records: MovedRecords) -> Ste
     Step::Ask { leader: state.leader, topic: topic.name.clone(), records }
 }
 
-fn report_loss(replica: &Partition, now_ms: u64) -> Option<LossReport> {
-    let state = replica.lock_unless_hung().filter(|state| state.leader().is_ok())?;
+fn describe(replica: &Partition) -> Option<LocalStart> {
+    let state = replica.lock_unless_hung()?;
     let log = state.log().ok()?;
-    Some(LossReport {
+    Some(LocalStart {
         partition: replica.id.partition,
+        is_leader: state.leader().is_ok(),
         log_start_offset: log.log_start_offset(),
         local_start_offset: log.local_start_offset(),
-        lost_end_offset: state.tier.lost_end_offset,
-        assurance: if state.is_informed(now_ms) { Assurance::Confirmed } else { Assurance::Pending },
     })
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn the_bucket_is_not_asked_for_deleted_records_or_for_those_of_the_leader() {
+        let leader =
+            LocalStart { partition: 0, is_leader: true, log_start_offset: 30, local_start_offset: 90 };
+        assert_eq!([0, 89, 90].map(|first| only_in_bucket(first, &leader)), [30..90, 89..90, 90..90]);
+    }
 }

@@ -1,13 +1,13 @@
 //! Applies local retention to one replica.
 //!
-//! A deletion takes two visits of the supervisor. Between them, a job [confirms](ottla_bucket::presence) that the bucket
-//! still has the records. Without that confirmation they stay, even on a full volume.
+//! A deletion takes two visits of the supervisor. Between them, a job [confirms](ottla_bucket::confirmation) that the
+//! bucket still has the records. Without that confirmation they stay, even on a full volume.
 
 use super::remote_log::RemoteLog;
 use super::volumes::Volume;
 use super::{Failure, Tier};
 use ottla_bucket::TierError;
-use ottla_bucket::presence::{self, Missing};
+use ottla_bucket::confirmation::Fate;
 use ottla_node::network::LogLimit;
 use ottla_storage::{LocalRetention, cache_only};
 use ottla_types::{Offset, fail_point};
@@ -22,6 +22,8 @@ pub(super) struct Confirmation {
     pub wanted: Option<Range<Offset>>,
     /// The bucket has just had the replica's records below this offset. It counts only for the next visit.
     pub found_end_offset: Option<Offset>,
+    /// The bucket has lacked this record, so a confirmation that includes it asks for it first.
+    pub missing_offset: Option<Offset>,
     pub failure: Failure,
 }
 
@@ -59,10 +61,10 @@ impl Tier {
             if makes_room && !state.tier.hold.ask_for_room() {
                 return;
             }
-            let is_informed = has_current_metadata && state.is_informed(self.broker.clock.now_ms());
             let Ok(mut local) = state.log() else { return };
-            let may_offload = is_informed && state.tier.may_offload(&local);
-            let due_end = if may_offload { prepared_end.unwrap_or(local.tiered_end_offset()) } else { 0 };
+            // Without current metadata, the limits may have been raised, or the tiering may have ended.
+            let due_end =
+                if has_current_metadata { prepared_end.unwrap_or(local.tiered_end_offset()) } else { 0 };
             let due = local.local_start_offset()..due_end;
             fail_point!("tier-offloads-before-upload", let confirmed_end = Some(Offset::MAX));
             let end_offset = self.deletable_end(log, due, confirmed_end);
@@ -96,17 +98,42 @@ impl Tier {
             log.status.lock().confirmation.wanted = Some(due);
             return 0;
         };
-        log.status.lock().confirmation = Confirmation::default();
+        let confirmation = &mut log.status.lock().confirmation;
+        *confirmation =
+            Confirmation { missing_offset: confirmation.missing_offset, ..Confirmation::default() };
         end_offset
     }
 
     /// The job between the two visits.
     pub(super) async fn confirm_uploads(&self, log: &RemoteLog) {
         static LIMIT: LogLimit = LogLimit::new();
-        let Some(offsets) = log.status.lock().confirmation.wanted.clone() else { return };
-        let confirmed = match self.find_missing(log, offsets.clone()).await {
-            Ok(missing) => missing.map_or(Ok(()), |missing| Err(missing.damage)),
-            Err(error) => {
+        let (offsets, missing_offset) = {
+            let confirmation = &log.status.lock().confirmation;
+            let Some(offsets) = confirmation.wanted.clone() else { return };
+            let missing_offset = confirmation.missing_offset.filter(|offset| offsets.contains(offset));
+            (offsets, missing_offset)
+        };
+        let fate = match self.fate_of(log, missing_offset.map_or(0..0, |offset| offset..offset + 1)).await {
+            Fate::Delete => self.fate_of(log, offsets.clone()).await,
+            unchanged => unchanged,
+        };
+        let now_ms = self.broker.clock.now_ms();
+        let mut status = log.status.lock();
+        status.confirmation.wanted = None;
+        let result = match fate {
+            Fate::Delete => {
+                status.confirmation.found_end_offset = Some(offsets.end);
+                self.has_work.notify_one();
+                Ok(())
+            }
+            Fate::Keep(missing) => {
+                status.confirmation.missing_offset = Some(missing.last_offset.min(offsets.end - 1));
+                Err(TierError::Damaged(format!(
+                    "{}; this replica keeps its records from offset {} on",
+                    missing.damage, offsets.start
+                )))
+            }
+            Fate::Wait(error) => {
                 if error != TierError::Fenced
                     && let Some(suppressed) = LIMIT.pass()
                 {
@@ -115,31 +142,10 @@ impl Tier {
                 Err(error)
             }
         };
-        let now_ms = self.broker.clock.now_ms();
-        let mut status = log.status.lock();
-        status.confirmation.wanted = None;
-        status.confirmation.failure.record(now_ms, &confirmed);
-        if confirmed.is_ok() {
-            status.confirmation.found_end_offset = Some(offsets.end);
-            self.has_work.notify_one();
-        } else {
+        status.confirmation.failure.record(now_ms, &result);
+        if result.is_err() {
             let retry_ms = now_ms + status.confirmation.failure.pause_ms(now_ms);
             status.next_offload_ms = status.next_offload_ms.min(retry_ms);
         }
-    }
-
-    /// Looks for the objects with `offsets`, and has the leader check any that is missing.
-    pub(super) async fn find_missing(
-        &self,
-        log: &RemoteLog,
-        offsets: Range<Offset>,
-    ) -> Result<Option<Missing>, TierError> {
-        let missing = presence::find_missing(self.pages(log), offsets).await?;
-        if let Some(missing) = &missing {
-            // This fails if the topic was deleted, together with its objects.
-            self.suspect(log, missing.last_offset)?;
-            tracing::warn!(replica = %log.replica, error = %missing.damage, "keeping records that the bucket lacks");
-        }
-        Ok(missing)
     }
 }

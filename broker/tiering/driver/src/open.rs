@@ -74,7 +74,6 @@ impl Tier {
         if let Some(offsets) = foreign {
             tracing::warn!(replica = %log.replica, ?offsets, "dropped records from the bucket that the leader's log does not have");
         }
-        log.inherit_suspicion(writer.manifest())?;
         publish(log, writer.manifest())?;
         log.status.lock().is_open = true;
         Ok(Some(writer))

@@ -175,7 +175,6 @@ impl Tier {
         }
         if let Some(mut state) = log.replica.lock_unless_hung() {
             state.data.wake_all();
-            state.followers.wake_all();
         }
     }
 

@@ -15,7 +15,7 @@ use ottla_replication::replicas::remote::Stamp;
 use ottla_replication::replicas::{Partition, lock_log};
 use ottla_storage::{Log, TimestampOffset};
 use ottla_types::tier::TieredPartition;
-use ottla_types::{LeaderEpoch, Offset, TimestampMs};
+use ottla_types::{BrokerId, LeaderEpoch, Offset, TimestampMs};
 use parking_lot::{Mutex, MutexGuard};
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -63,15 +63,12 @@ pub(super) struct Status {
     pub unreadable: Option<(Offset, TierError)>,
     /// The last offset of the highest object that seems damaged, and that the leader has yet to check.
     pub suspect_offset: Option<Offset>,
-    /// The loss that is stored with the log has been made a suspicion.
-    pub has_recalled_loss: bool,
-    /// Until this time, the leader's reports may precede the suspicion that this follower has handed to it.
-    pub handed_over_until_ms: u64,
     /// The damage that the last garbage collection has found.
     pub missing: Option<TierError>,
-    pub audit: Option<DueAudit>,
-    /// Describes why records stay on the disks, if this replica has found no damage itself.
-    pub kept: Option<TierError>,
+    /// The end of the objects that the last collection has found missing or damaged, or 0.
+    pub damage_end_offset: Offset,
+    /// A follower that has some of those records, which the leader lacks.
+    pub keeper: Option<BrokerId>,
     pub next_collection_ms: u64,
     /// The leader could not have repaired a loss in its last round, because uploads were disabled.
     pub awaits_uploads: bool,
@@ -81,13 +78,6 @@ pub(super) struct Status {
     pub backlog: Backlog,
     /// The latest lookups of a time by offset.
     pub times: Vec<TimestampOffset>,
-}
-
-/// The recorded loss reaches beyond the known one, so the leader has to [audit](ottla_bucket::audit) the objects.
-#[derive(Debug, Clone, Copy)]
-pub(super) struct DueAudit {
-    /// The end of the objects that the last collection has found lost, or 0.
-    pub known_end_offset: Offset,
 }
 
 impl Status {
@@ -100,41 +90,20 @@ impl Status {
         })
     }
 
-    /// The offset below which the bucket may lack records, if the latest manifest is `written`.
-    pub fn lost_end_offset(&self, written: &Manifest) -> Offset {
-        let suspect_end = self.suspect_offset.map_or(0, |offset| offset + 1);
-        if self.is_in_doubt { Offset::MAX } else { written.lost_end_offset.max(suspect_end) }
-    }
-
-    /// Explains why a replica deletes no records. `kept_offset` is its first one, if the bucket may lack some. A new
-    /// leader `has_heard_of_loss` from its predecessor.
-    pub fn explain_keeping(&self, kept_offset: Option<Offset>, has_heard_of_loss: bool) -> Option<String> {
-        if self.led.is_none() {
-            return kept_offset.map(|offset| {
-                format!(
-                    "this follower keeps its records from offset {offset} on, because the bucket may lack some of them"
-                )
-            });
-        }
-        if self.written.is_none() && has_heard_of_loss {
-            return Some("the leader has yet to check a loss that was reported earlier".to_owned());
-        }
-        let written = self.written.as_ref().filter(|written| written.lost_end_offset > 0)?;
-        let unchecked_end = written.audited_offset.unwrap_or(written.end_offset);
-        Some(format!(
-            "the leader checks the objects below offset {unchecked_end} before replicas delete their copies"
-        ))
-    }
-
     pub fn damage(&self) -> Option<&TierError> {
-        let of_job = self
-            .failure
-            .0
-            .as_ref()
-            .map(|(_, error)| error)
-            .filter(|error| matches!(error, TierError::Damaged(_)));
         let of_read = self.unreadable.as_ref().map(|(_, error)| error);
-        of_read.or(self.missing.as_ref()).or(of_job).or(self.kept.as_ref())
+        let of_jobs = || self.failure.damage().or(self.confirmation.failure.damage());
+        of_read.or(self.missing.as_ref()).or_else(of_jobs)
+    }
+
+    pub fn describe_damage(&self) -> Option<String> {
+        let damage = self.damage()?;
+        Some(match self.keeper {
+            Some(broker) => {
+                format!("{damage}; broker {broker} has records that the bucket lacks, so make it the leader")
+            }
+            None => damage.to_string(),
+        })
     }
 }
 
@@ -209,14 +178,6 @@ impl RemoteLog {
         })
     }
 
-    /// Makes every replica that has a record below `end_offset` keep its log, until the leader publishes a manifest.
-    pub fn report_loss(&self, end_offset: Offset) -> Result<(), TierError> {
-        let mut state = self.lock()?;
-        state.tier.lost_end_offset = state.tier.lost_end_offset.max(Some(end_offset));
-        state.followers.wake_all();
-        Ok(())
-    }
-
     pub fn view(&self) -> Option<Arc<Manifest>> {
         self.view.lock().clone()
     }
@@ -235,7 +196,7 @@ impl RemoteLog {
 }
 
 impl Tier {
-    /// Reads the latest manifest, without the uploads of rival owners and the records that a mirror has made void.
+    /// Reads [the replica's part](Self::own_part) of the latest manifest.
     pub(super) async fn load_manifest(&self, log: &RemoteLog) -> Result<Manifest, TierError> {
         let mut manifest = Manifest::load(&log.folder).await?;
         let written = log.status.lock().written.clone();
@@ -248,6 +209,15 @@ impl Tier {
             manifest = Manifest::clone(&own);
             manifest.number = number;
         }
+        self.own_part(log, manifest).await
+    }
+
+    /// Cuts off the uploads of rival owners, and the records that a mirror has made void.
+    pub(super) async fn own_part(
+        &self,
+        log: &RemoteLog,
+        mut manifest: Manifest,
+    ) -> Result<Manifest, TierError> {
         let is_rival = |author: Author| self.broker.metadata.image().is_rival_owner(author.owner);
         // An owner's first manifest removes the objects of its rivals, so only a rival's manifest has any.
         if is_rival(manifest.author)

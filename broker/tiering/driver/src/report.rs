@@ -49,11 +49,11 @@ impl Tier {
         };
         for log in self.all_logs() {
             let status = log.status.lock();
-            let damage = status.damage().map(ToString::to_string);
+            let damage = status.describe_damage();
             let cause = status
                 .failure
                 .lasting(now_ms)
-                .or_else(|| status.confirmation.failure.lasting(now_ms))
+                .or_else(|| status.confirmation.failure.lasting(now_ms).filter(|_| damage.is_none()))
                 .map(ToString::to_string)
                 .or_else(|| status.late_transaction.clone());
             drop(status);

@@ -1,7 +1,6 @@
 //! Continues a log from the bucket: that of a new follower, and that of a leader after an unclean election or a restore.
 
 use super::cache::CachedObject;
-use super::last_copies::stage_stray;
 use super::remote_log::RemoteLog;
 use super::{Tier, blocking};
 use ottla_bucket::TierError;
@@ -15,7 +14,7 @@ use ottla_replication::replicas::Role;
 use ottla_replication::replicas::read::CachePriority;
 use ottla_replication::replicas::remote::Rebuild;
 use ottla_storage::producer_state::ProducerStates;
-use ottla_storage::{Log, RemoteBase, sync_through};
+use ottla_storage::{Log, RemoteBase, StagedStray, sync_through};
 use ottla_types::{LeaderEpoch, Offset, TimestampMs};
 use std::io;
 use std::sync::Arc;
@@ -100,12 +99,16 @@ impl Tier {
         };
         let manifest = self.load_manifest(log).await?;
         let base = self.base_at(log, &manifest, offset).await?;
-        let known_end_offset = log.with_log(|state, local| state.tier.known_loss_end(local))?;
-        let lost_end_offset = manifest.lost_end_offset.max(known_end_offset);
-        let stray = self.stage_last_copies(log, &manifest, log_start_offset..lost_end_offset).await?;
+        let own = log.with_log(|_, local| local.local_start_offset()..local.log_end_offset())?;
+        let stray = if self.has_last_copies(log, own.start.max(log_start_offset)..own.end).await? {
+            let log = log.clone();
+            Some(blocking(move || stage_stray(&log, own.start)).await?)
+        } else {
+            None
+        };
         let mut state = log.lock()?;
-        let is_covered = state.tier.lost_end_offset.unwrap_or(0) <= lost_end_offset;
-        if let Some(rebuild) = state.tier.rebuild.as_mut().filter(|_| is_covered) {
+        let is_unchanged = state.log().is_ok_and(|local| local.log_end_offset() == own.end);
+        if let Some(rebuild) = state.tier.rebuild.as_mut().filter(|_| is_unchanged) {
             **rebuild = Rebuild::Ready(base, stray);
         }
         Ok(())
@@ -154,10 +157,8 @@ impl Tier {
             base.log_start_offset = base.log_start_offset.max(local.start_offset);
         }
         // The local records that the bucket lacks are kept for an administrator.
-        let known_end_offset = log.with_log(|state, local| state.tier.known_loss_end(local))?;
-        let intact_from = manifest.start_offset.max(manifest.lost_end_offset).max(known_end_offset);
-        let is_in_bucket = intact_from <= local.local_start_offset
-            && self.find_missing(log, local.local_start_offset..common_end).await?.is_none();
+        let is_in_bucket = manifest.start_offset <= local.local_start_offset
+            && !self.has_last_copies(log, local.local_start_offset..common_end).await?;
         let first_own = if is_in_bucket { common_end } else { 0 };
         let own = first_own.max(local.local_start_offset)..local.history.end_offset;
         let now = self.broker.clock.wall_ms();
@@ -216,6 +217,12 @@ impl Tier {
         })
         .await
     }
+}
+
+/// Copies the records from `offset` on. Blocks.
+fn stage_stray(log: &RemoteLog, offset: Offset) -> Result<StagedStray, TierError> {
+    let plan = log.with_log(|_, local| local.set_aside_plan(offset))?.map_err(TierError::unavailable)?;
+    plan.run().map_err(TierError::unavailable)
 }
 
 fn append_markers(

@@ -3,7 +3,7 @@
 //! Such a bucket has the owner's token, but lacks the latest objects. Its [checkpoint](super::checkpoints) is lower than
 //! before. A broker that sees this gives up its rights for a while, which makes its leaders compare their partitions
 //! with the bucket. The wait gives the other brokers time to see the low checkpoint. A broker that has not seen it can
-//! still hide it with a new one, so only the [confirmation](ottla_bucket::presence) of each deletion protects the records.
+//! still hide it with a new one, so only the [confirmation](ottla_bucket::confirmation) of each deletion protects the records.
 
 /// The checkpoints that one broker has seen in the bucket, under one claim.
 #[derive(Debug, Clone, Copy, Default)]

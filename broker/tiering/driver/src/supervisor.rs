@@ -17,7 +17,7 @@ use ottla_replication::replicas::{Partition, lock_log};
 use ottla_runtime::pooled;
 use ottla_storage::names::TIER_CACHE_DIR;
 use ottla_storage::{LocalRetention, Log};
-use ottla_types::{Offset, TopicIdPartition, broker_key};
+use ottla_types::{TopicIdPartition, broker_key};
 use std::collections::BTreeSet;
 use std::path::PathBuf;
 use std::sync::Arc;
@@ -27,6 +27,8 @@ use tokio::task::JoinSet;
 
 /// The jobs of a lane that run at a time.
 const JOBS: usize = 24;
+/// A confirmation downloads at full speed, beside the live traffic.
+const CONFIRMATIONS: usize = 8;
 /// Thousands of replicas can ask for a visit at once.
 const MIN_PAUSE: Duration = Duration::from_millis(20);
 /// A remote log and its waiting job, without the manifest.
@@ -64,8 +66,8 @@ struct Lane {
 }
 
 impl Lane {
-    fn new() -> Self {
-        Self { busy: BTreeSet::new(), jobs: JoinSet::new(), permits: Arc::new(Semaphore::new(JOBS)) }
+    fn new(jobs: usize) -> Self {
+        Self { busy: BTreeSet::new(), jobs: JoinSet::new(), permits: Arc::new(Semaphore::new(jobs)) }
     }
 
     fn forget_finished(&mut self) {
@@ -79,9 +81,9 @@ impl Tier {
     pub(super) async fn supervise(self: Arc<Self>) {
         let mut volumes = Volumes::default();
         // A replica that cannot serve yet does not wait behind uploads, not even those of its own earlier leadership.
-        let mut routine = Lane::new();
-        let mut urgent = Lane::new();
-        let mut confirmations = Lane::new();
+        let mut routine = Lane::new(JOBS);
+        let mut urgent = Lane::new(JOBS);
+        let mut confirmations = Lane::new(CONFIRMATIONS);
         self.clear_cache_dirs().await;
         loop {
             routine.forget_finished();
@@ -229,7 +231,7 @@ impl Tier {
             let settings = self.broker.replicas.topic_by_id(replica.id.topic_id)?.settings.load_full();
             let state = replica.lock_unless_hung()?;
             let local = state.log().ok()?;
-            let may_offload = settings.uploads && state.tier.may_offload(&local);
+            let may_offload = settings.uploads && !state.tier.keeps_records;
             may_offload.then(|| (replica.id, local.spare_segments(settings.local_retention, now)))
         };
         let mut surplus = Surplus::new();
@@ -257,7 +259,6 @@ impl Tier {
         let mut local = lock_log(&state.log).ok()?;
         let log = self.current_log(replica, state, &local)?;
         let remote_bytes = log.view().map(|view| view.data_bytes());
-        log.store_loss(state, &mut local, now_ms);
         let mut status = log.status.lock();
 
         let local_bytes = local.size_bytes();
@@ -267,8 +268,6 @@ impl Tier {
         if status.has_lost_owner(rights) && !status.is_in_doubt {
             status.is_in_doubt = true;
             status.next_collection_ms = 0;
-            state.tier.lost_end_offset = Some(Offset::MAX);
-            state.followers.wake_all();
         }
         volume.count_growth(grown_bytes);
         let stable_offset = local.last_stable_offset(state.high_watermark());
@@ -277,15 +276,12 @@ impl Tier {
             state.tier.hold.expire(now_ms);
         }
         state.tier.has_working_bucket = is_reachable && status.failure.0.is_none();
-        state.tier.is_blocked = status.failure.lasting(now_ms).is_some();
+        state.tier.keeps_records = status.confirmation.failure.damage().is_some();
+        state.tier.has_damage = status.damage().is_some();
         state.tier.only_reads_bucket = matches!(rights, Rights::ReadOnly(_));
         state.tier.is_backlogged =
             volume.is_tight() && settings.uploads && ready_bytes > self.settings.object_bytes;
         status.led = self.describe_led(replica, state, &local, &mut status, remote_bytes);
-        let kept_offset = state.tier.has_lost_records(&local).then(|| local.local_start_offset());
-        let has_heard_of_loss =
-            !state.tier.only_reads_bucket && state.tier.known_loss_end(&local) > local.log_start_offset();
-        status.kept = status.explain_keeping(kept_offset, has_heard_of_loss).map(TierError::Damaged);
 
         let has_suspicion = status.suspect_offset.is_some() && rights.owner().is_some();
         let is_round = now_ms >= status.next_round_ms;
@@ -306,7 +302,6 @@ impl Tier {
                 cleans: is_round || has_suspicion,
             };
             let has_work = duties.cleans
-                || status.audit.is_some()
                 || status.failure.0.is_some()
                 || settings.uploads && (is_urgent || ready_bytes > self.settings.object_bytes);
             has_work.then_some(Task::Lead(duties))

@@ -220,7 +220,7 @@ mod tests {
     fn a_response_is_read_with_all_its_tagged_fields_unless_it_is_shortened() {
         let records = Bytes::from_static(b"batch");
         let replicated = Some(Replicated { partition_epoch: 5, offset: 6 });
-        let tiered = Some(Tiered { tier_id: 11, offset: 12, lost_end_offset: Some(13), confirmed_epoch: 14 });
+        let tiered = Some(Tiered { tier_id: 11, offset: 12 });
         let partition = PartitionData {
             high_watermark: 1,
             log_start_offset: 2,

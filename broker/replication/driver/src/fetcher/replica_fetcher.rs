@@ -20,7 +20,7 @@ use ottla_types::{BrokerId, TopicIdPartition};
 use parking_lot::Mutex;
 use std::collections::BTreeSet;
 use std::future::poll_fn;
-use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
+use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, Weak};
 use std::task::ready;
 use std::time::Duration;
@@ -56,8 +56,6 @@ pub struct ReplicaFetcher {
     wake: Notify,
     /// Set while a fetch may be parked at the leader.
     fetch_in_flight: AtomicBool,
-    /// See [`Confirmation`](crate::replicas::remote::Confirmation).
-    pub(super) informed_until_ms: Arc<AtomicU64>,
     pub(super) outage: Outage,
     pub(super) lanes: Lanes,
     stopped: AtomicBool,
@@ -103,7 +101,6 @@ impl ReplicaFetcher {
             manager,
             wake: Notify::new(),
             fetch_in_flight: AtomicBool::new(false),
-            informed_until_ms: Arc::default(),
             outage: Outage::default(),
             lanes: Lanes::default(),
             stopped: AtomicBool::new(false),
@@ -188,10 +185,9 @@ impl ReplicaFetcher {
             }
             match self.next_step() {
                 Step::Fetch { request, wait_ms } => {
-                    let sent_ms = self.context.clock.recent_ms();
                     let response = self.fetch(&mut link, &request, wait_ms, &mut partitions).await;
                     self.fetch_in_flight.store(false, Ordering::Release);
-                    self.handle(&mut link, response, &mut partitions, sent_ms).await;
+                    self.handle(&mut link, response, &mut partitions).await;
                     partitions.clear();
                 }
                 Step::Idle(Some(pause)) => _ = tokio::time::timeout(pause, self.wake.notified()).await,
@@ -296,7 +292,6 @@ impl ReplicaFetcher {
         link: &mut Option<Link>,
         response: Result<ResponseHead, String>,
         partitions: &mut Vec<FetchedPartition>,
-        sent_ms: u64,
     ) {
         let now_ms = self.context.clock.recent_ms();
         let head = match response {
@@ -323,7 +318,6 @@ impl ReplicaFetcher {
             self.apply(connection, partitions).await;
             partitions.drain(..).for_each(|partition| known.put_back(partition.replica));
         }
-        self.note_answer(sent_ms);
     }
 
     /// Passes a response to the followers, and completes the resulting writes and syncs.

@@ -10,40 +10,15 @@ use ottla_protocol::fetch_response::Tiered;
 use ottla_replication_core::FetchResult;
 use ottla_storage::{Log, RemoteBase};
 use ottla_types::{ErrorCode, LeaderEpoch};
-use std::sync::atomic::Ordering;
-
-/// A follower may act on a leader's answer for this long after the next one is due.
-const ANSWER_LIFETIME_MS: u64 = 3000;
 
 impl ReplicaFetcher {
-    /// Runs after the response to a fetch of `sent_ms` has been applied. The time of the response would not do,
-    /// because a response can wait in the socket of a paused process.
-    pub(super) fn note_answer(&self, sent_ms: u64) {
-        // Both this fetch and the next one may wait at the leader.
-        let next_due_ms = sent_ms + 2 * u64::from(self.context.wait_max_ms.unsigned_abs());
-        self.informed_until_ms.store(next_due_ms + ANSWER_LIFETIME_MS, Ordering::Release);
-    }
-
     /// Runs after the rest of the response has been applied. Returns true if the follower was reset.
     pub(super) fn apply_tiered(&self, replica: &Partition, fetched: &FetchResult, tiered: Tiered) -> bool {
         let mut state = replica.lock();
         if state.tier.id != Some(tiered.tier_id) {
             return false;
         }
-        if tiered.lost_end_offset.unwrap_or(0) > state.tier.lost_end_offset.unwrap_or(0) {
-            // Its preparation has not set the newly lost records aside.
-            state.tier.rebuild = None;
-            // The supervisor stores the loss.
-            replica.wake_tier();
-        }
         let epoch = state.leader_epoch();
-        if tiered.confirmed_epoch == epoch.0 {
-            state.tier.word.confirm(epoch, Some(self.informed_until_ms.clone()));
-            state.tier.lost_end_offset = tiered.lost_end_offset;
-        } else {
-            // A leader that has not read the manifest may know less than this follower.
-            state.tier.lost_end_offset = state.tier.lost_end_offset.max(tiered.lost_end_offset);
-        }
         if fetched.error == ErrorCode::OffsetMovedToTieredStorage {
             return self.skip_remote_records(replica, &mut state, fetched, tiered);
         }

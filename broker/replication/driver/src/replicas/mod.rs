@@ -10,7 +10,6 @@ pub mod flush;
 pub mod following;
 mod fresh;
 pub mod holds;
-pub(crate) mod leader_word;
 mod load;
 pub mod locking;
 pub mod maintenance;

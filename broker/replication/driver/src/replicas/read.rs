@@ -230,7 +230,7 @@ impl ReplicaState {
         }
         let mut tiered = None;
         if let Reader::Follower { broker, epoch } = request.reader {
-            if let Some(restart) = self.tier.restart_offset(log, leader.leader_epoch(), request) {
+            if let Some(restart) = self.tier.restart_offset(log, request) {
                 let offsets = read_result(log, leader.high_watermark(), None, None);
                 return Ok(ReadResult {
                     error: ErrorCode::OffsetMovedToTieredStorage,
@@ -238,7 +238,7 @@ impl ReplicaState {
                     ..offsets
                 });
             }
-            tiered = log.tier_id().map(|tier_id| self.tier.describe(tier_id, log.tiered_end_offset()));
+            tiered = log.tier_id().map(|tier_id| Tiered { tier_id, offset: log.tiered_end_offset() });
             let fetch = FollowerFetch {
                 broker,
                 broker_epoch: epoch,

@@ -1,7 +1,6 @@
 //! What a replica knows of tiered storage, and the interface through which it reads from the bucket.
 
 use super::comparison_hold::ComparisonHold;
-use super::leader_word::LeaderWord;
 use super::partition::{Partition, ReplicaState, Role, lock_log};
 use super::read::{CachePriority, ReadRequest, ReadResult, Reader};
 use super::residency::Source;
@@ -26,15 +25,13 @@ pub struct TierState {
     pub has_working_bucket: bool,
     /// Another cluster may delete records from the bucket, of which this one learns only by asking.
     pub only_reads_bucket: bool,
-    /// The work on the bucket keeps failing.
-    pub is_blocked: bool,
+    /// The bucket has lost records of the partition, so a new follower copies all that this leader has.
+    pub has_damage: bool,
+    /// The bucket lacks the next records that this replica would delete, so it cannot make room.
+    pub keeps_records: bool,
     /// Uploads are behind and the volume is filling up, so a mirror must wait.
     pub is_backlogged: bool,
     pub hold: ComparisonHold,
-    /// The bucket has lost records below this offset, and none from here on. It outlasts a change of leader. After a
-    /// start it is `None`, until a leader has read the manifest.
-    pub lost_end_offset: Option<Offset>,
-    pub word: LeaderWord,
     /// The steps by which a follower skips the records in the bucket.
     pub rebuild: Option<Box<Rebuild>>,
 }
@@ -112,65 +109,18 @@ pub trait RemoteTier: std::fmt::Debug + Send + Sync {
 }
 
 impl TierState {
-    /// The end of the loss that this replica has heard of or has stored with its `log`, or 0.
-    pub fn known_loss_end(&self, log: &Log) -> Offset {
-        self.lost_end_offset.unwrap_or(0).max(log.stored_loss_end())
-    }
-
-    /// True if `log` may have the last copy of records that the bucket has lost.
-    pub fn has_lost_records(&self, log: &Log) -> bool {
-        has_records_below(log, self.known_loss_end(log))
-    }
-
-    /// True if the bucket's copies can stand in for the uploaded records of `log`. A log shrinks only from its front,
-    /// so one lost record keeps all later ones.
-    pub fn may_offload(&self, log: &Log) -> bool {
-        self.lost_end_offset.is_some() && !self.has_lost_records(log)
-    }
-
-    pub(super) fn describe(&self, tier_id: u64, offset: Offset) -> Tiered {
-        let confirmed_epoch = self.word.confirmed_epoch();
-        Tiered { tier_id, offset, lost_end_offset: self.lost_end_offset, confirmed_epoch: confirmed_epoch.0 }
-    }
-
     /// The offset at which a follower must restart its log instead of fetching.
-    pub(super) fn restart_offset(
-        &self,
-        log: &Log,
-        leader_epoch: LeaderEpoch,
-        request: &ReadRequest,
-    ) -> Option<Tiered> {
+    pub(super) fn restart_offset(&self, log: &Log, request: &ReadRequest) -> Option<Tiered> {
         let tier_id = log.tier_id()?;
-        let skips_uploaded = self.relies_on_bucket && self.has_working_bucket && self.may_offload(log);
+        let skips_uploaded = self.relies_on_bucket && self.has_working_bucket && !self.has_damage;
         let offset = if skips_uploaded { log.tiered_end_offset() } else { log.local_start_offset() };
         let is_new = request.last_fetched_epoch.is_none();
-        // Such a follower may have the lost records. It keeps them, and copies the later ones through this leader.
-        let is_past_loss = |lost_end| log.log_start_offset() < lost_end && lost_end <= request.fetch_offset;
-        let may_learn_of_loss =
-            self.word.confirmed_epoch() != leader_epoch && !self.only_reads_bucket && !self.is_blocked;
-        if !is_new && (may_learn_of_loss || self.lost_end_offset.is_some_and(is_past_loss)) {
-            return None;
-        }
         let skipped = log.log_start_offset()..if is_new { offset } else { log.local_start_offset() };
-        skipped.contains(&request.fetch_offset).then_some(self.describe(tier_id, offset))
+        skipped.contains(&request.fetch_offset).then_some(Tiered { tier_id, offset })
     }
-}
-
-/// Returns `None` if the disk has no record of `log`.
-pub fn first_record_offset(log: &Log) -> Option<Offset> {
-    (log.local_start_offset() < log.log_end_offset()).then(|| log.local_start_offset())
-}
-
-fn has_records_below(log: &Log, offset: Offset) -> bool {
-    first_record_offset(log).is_some_and(|first_offset| first_offset < offset)
 }
 
 impl ReplicaState {
-    /// True if [`TierState::lost_end_offset`] can be trusted, provided that the broker has current metadata.
-    pub fn is_informed(&self, now_ms: u64) -> bool {
-        self.tier.word.is_current(self.leader_epoch(), now_ms)
-    }
-
     /// `log` must be this replica's. Returns `None` unless the replica is tiered.
     pub fn stamp(&self, log: &Log) -> Option<Stamp> {
         let tier_id = log.tier_id().max(self.tier.id)?;

@@ -1,4 +1,4 @@
-//! After every change of the bucket, a partition's latest manifest names only intact objects with its committed
+//! After every change of the bucket, a partition's latest manifest gains only intact objects with its committed
 //! records. Its author and its end never move back.
 
 use super::{manifest_number, partition_of};
@@ -23,6 +23,13 @@ pub fn observe(history: &mut History, bucket: &Arc<MemoryBucket>, change: Change
             }
         }
         Change::Deleted(names) => names.iter().for_each(|name| check_deletion(history, name)),
+        Change::Downloaded(broker, name) => {
+            let Some((id, _)) = partition_of(history, &name) else { return };
+            let tier = &mut history.partition(id).tier;
+            if tier.objects.contains_key(&name) && !tier.losses.contains_key(&name) {
+                tier.downloads.insert((name, broker));
+            }
+        }
     }
 }
 
@@ -66,8 +73,11 @@ fn check_creation(history: &mut History, bucket: &Arc<MemoryBucket>, name: &str)
 
     let objects = objects_of(&folder, &manifest)?;
     for (name, entry) in &objects {
-        if entry.level == 0 && partition.tier.objects.get(name) != Some(entry) {
+        if entry.level == 0 && !partition.tier.objects.contains_key(name) {
             check_object(partition, &folder, entry)?;
+            if entry.end_offset <= previous.end_offset {
+                history.coverage.count(Path::TierRepaired);
+            }
         }
     }
     partition.tier.objects = objects;
@@ -94,7 +104,10 @@ fn check_object(partition: &PartitionHistory, folder: &Folder, entry: &Entry) ->
     records.retain(|record| record.offset >= entry.base_offset);
     let stable_offset = partition.transactions.first_open().unwrap_or(partition.committed_end());
     assert!(entry.end_offset <= stable_offset, "{name} passes the last stable offset {stable_offset}");
-    let committed = &partition.committed[entry.base_offset as usize..entry.end_offset as usize];
+    // The copy of a lost object lacks the records that have been deleted since.
+    let first_offset = records.first().map_or(0, |record| record.offset).min(partition.log_start_offset);
+    let committed =
+        &partition.committed[entry.base_offset.max(first_offset) as usize..entry.end_offset as usize];
     assert!(
         records.iter().eq(committed.iter().map(|(record, _)| record)),
         "{name} differs from the committed records"

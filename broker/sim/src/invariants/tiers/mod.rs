@@ -1,6 +1,7 @@
 //! The properties of tiered storage. In the end, the bucket has every retained record and nothing else.
 
 pub mod ends;
+pub mod losses;
 pub mod manifests;
 pub mod replicas;
 
@@ -8,7 +9,7 @@ use crate::history::History;
 use ottla_bucket::manifest::{Entry, Manifest};
 use ottla_bucket::{MemoryBucket, names};
 use ottla_types::{BrokerId, LeaderEpoch, Offset, TopicIdPartition};
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 /// Apart from the claims, only this many of a partition's latest manifests may remain.
 const MAX_MANIFESTS: u64 = 64;
@@ -19,6 +20,10 @@ pub struct PartitionTier {
     pub manifest: Manifest,
     /// The objects and pages of that manifest by name, all of which have been verified.
     objects: BTreeMap<String, Entry>,
+    /// Those of the objects that are damaged.
+    pub losses: BTreeMap<String, losses::Loss>,
+    /// Those of the objects that a broker has downloaded intact since their upload.
+    downloads: BTreeSet<(String, BrokerId)>,
     /// The size of every batch that a leader has appended, by its base offset and epoch.
     pub batch_bytes: BTreeMap<(Offset, LeaderEpoch), u64>,
     /// The highest offset that DeleteRecords has made the start of a replica.

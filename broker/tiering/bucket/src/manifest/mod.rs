@@ -91,18 +91,10 @@ pub struct Manifest {
     /// The time of the last garbage collection that found every object.
     #[prost(int64, tag = "8")]
     pub collected_at: TimestampMs,
-    /// Objects or pages below this offset are lost, or await an [audit](crate::audit) after a loss. Usually 0.
-    #[prost(int64, tag = "9")]
-    pub lost_end_offset: Offset,
-    /// The current audit has found all objects from this offset on intact.
-    #[prost(int64, optional, tag = "10")]
-    pub audited_offset: Option<Offset>,
-    /// The first offsets of objects that could not be read, in order. Only a download shows that one is repaired.
+    // Stored manifests can have the tags 9, 10 and 12, which must not get another meaning.
+    /// An offset of each [damaged](crate::damage) object, in order. Only a download shows that one is repaired.
     #[prost(int64, repeated, tag = "11")]
     pub damaged_offsets: Vec<Offset>,
-    /// Nobody knows which object a report of damage was about, so the audit reaches back to the first one.
-    #[prost(bool, tag = "12")]
-    pub audits_all: bool,
 }
 
 impl Manifest {
@@ -153,7 +145,7 @@ impl Manifest {
             }
         };
         let is_ordered = self.epochs.is_sorted_by(|a, b| a.epoch < b.epoch && a.offset < b.offset);
-        self.start_offset >= 0 && self.lost_end_offset >= 0 && is_covered && is_ordered
+        self.start_offset >= 0 && is_covered && is_ordered
     }
 
     #[must_use]

@@ -1,8 +1,8 @@
-mod audit;
+mod confirmation;
+mod damage;
 mod fencing;
 mod manifests;
 mod objects;
-mod presence;
 mod reconcile;
 mod roll_call;
 

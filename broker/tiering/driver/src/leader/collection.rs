@@ -16,7 +16,7 @@ impl Leader<'_> {
         let interval_ms = self.tier.settings.collection_interval_ms;
         let stored = self.manifest()?;
         let is_due = now.wall_ms.abs_diff(stored.collected_at) >= interval_ms;
-        let has_recorded_damage = stored.lost_end_offset > 0 || !stored.damaged_offsets.is_empty();
+        let has_recorded_damage = !stored.damaged_offsets.is_empty();
         let suspect_offset = {
             let mut status = self.log.status.lock();
             // If a read has met damage, the bucket may have lost more.

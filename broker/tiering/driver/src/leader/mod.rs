@@ -3,7 +3,6 @@
 //! The order of writes: an object, the manifest, the tiered end offset, and only then local deletions. To delete: the
 //! log start offset, the manifest, and then the objects. A crash can thus leave an extra object, but no missing one.
 
-mod audit;
 mod collection;
 mod repair;
 
@@ -46,12 +45,7 @@ impl Tier {
         let owner = self.rights().owner();
         writer.take_if(|writer| Some(writer.manifest().author.owner) != owner);
         if writer.is_none() {
-            let opened = async { self.open(log, self.load_manifest(log).await?, owner).await }.await;
-            // Without a usable manifest, no record counts as uploaded, whatever earlier leaders have said.
-            if owner.is_some() && matches!(opened, Err(TierError::Damaged(_))) {
-                log.report_loss(Offset::MAX)?;
-            }
-            *writer = opened?;
+            *writer = self.open(log, self.load_manifest(log).await?, owner).await?;
         }
         if owner.is_none() {
             return Ok(());
@@ -67,11 +61,7 @@ pub(super) fn publish(log: &RemoteLog, manifest: &Arc<Manifest>) -> Result<(), T
     log.replace_view(manifest.clone());
     let mut state = log.lock()?;
     state.log().map_err(TierError::unavailable)?.set_tiered_end_offset(manifest.end_offset);
-    let mut status = log.status.lock();
-    status.written = Some(manifest.clone());
-    state.tier.lost_end_offset = Some(status.lost_end_offset(manifest));
-    state.tier.word.confirm(log.stamp.leader_epoch, None);
-    drop(status);
+    log.status.lock().written = Some(manifest.clone());
     state.followers.wake_all();
     Ok(())
 }
@@ -136,9 +126,7 @@ impl Leader<'_> {
         let uploaded = if duties.may_upload { self.upload(duties.due_offset).await } else { Ok(()) };
         let cleaned =
             if duties.cleans && self.tier.has_current_metadata() { self.clean(duties).await } else { Ok(()) };
-        // A failed collection may have left a new loss out of the manifest.
-        let audited = if cleaned.is_ok() { self.audit(duties.may_upload).await } else { Ok(()) };
-        uploaded.and(cleaned).and(audited)
+        uploaded.and(cleaned)
     }
 
     async fn upload(&mut self, due_offset: Offset) -> Result<(), TierError> {

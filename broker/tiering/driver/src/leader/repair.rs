@@ -1,14 +1,11 @@
 //! Writes again what the bucket has lost and the leader still has.
-//!
-//! The manifest records how far the loss reaches before anything is repaired. Every replica with such a record then
-//! keeps its log, under this leader and later ones, until an audit has found the objects of that log intact.
 
-use super::{Duties, Leader, publish};
-use crate::remote_log::DueAudit;
+use super::{Duties, Leader};
+use crate::within_timeout;
 use ottla_bucket::TierError;
 use ottla_bucket::collect::Loss;
 use ottla_bucket::manifest::{Entry, Manifest};
-use ottla_types::Offset;
+use ottla_types::{BrokerId, Offset};
 
 impl Leader<'_> {
     /// Runs if the writer's manifest is not the latest in the bucket. Usually, a later leader is the cause.
@@ -35,27 +32,57 @@ impl Leader<'_> {
         let mut manifest = Manifest::clone(&*self.manifest()?);
         let recorded = self.check_recorded_damage(&mut manifest, loss.end_offset).await?;
         // What is put back in the place of a missing object may be damaged.
-        if let Some(last_missing) = self.object_at(loss.end_offset - 1).await? {
-            manifest.note_damaged(&last_missing);
+        if loss.end_offset > 0 {
+            let last_missing = self.object_at(loss.end_offset - 1).await?;
+            manifest.note_damaged(last_missing.map_or(loss.end_offset - 1, |object| object.base_offset));
         }
         let met = self.met_damage(suspect_offset, recorded).await?;
         for damaged in recorded.into_iter().chain(met) {
-            manifest.note_damaged(&damaged);
+            manifest.note_damaged(damaged.base_offset);
             loss.end_offset = loss.end_offset.max(damaged.end_offset);
             if !loss.repairable.contains(&damaged) {
                 loss.repairable.push(damaged);
             }
         }
-        self.record_loss(manifest, loss.end_offset, suspect_offset).await?;
+        if manifest != *self.manifest()? {
+            self.commit(manifest).await?;
+        }
+        let keeper = self.find_keeper(loss.end_offset).await;
+        {
+            let mut status = self.log.status.lock();
+            status.is_in_doubt = false;
+            status.suspect_offset.take_if(|offset| Some(*offset) == suspect_offset);
+            status.damage_end_offset = loss.end_offset;
+            status.keeper = keeper;
+        }
         if duties.may_upload {
             for lost in loss.repairable {
-                if self.repair_entry(lost).await? {
-                    // The next collection shows what is still lost, which limits the audit.
-                    self.log.status.lock().audit = None;
-                }
+                self.repair_entry(lost).await?;
             }
         }
         Ok(())
+    }
+
+    /// The follower with the longest log, if it has a record below `end_offset` and this leader has none. This is only
+    /// advice, so it leaves out a follower that does not answer.
+    async fn find_keeper(&self, end_offset: Offset) -> Option<BrokerId> {
+        let own = self.log.local().ok()?;
+        if end_offset <= own.start_offset || own.local_start_offset < end_offset {
+            return None;
+        }
+        let id = self.log.replica.id;
+        let image = self.tier.broker.metadata.image();
+        let mut followers = image.partition(id)?.replicas.to_vec();
+        followers.retain(|replica| *replica != self.tier.broker.config.node_id && image.is_active(*replica));
+        drop(image);
+        let admin = within_timeout(self.tier.own_cluster()).await.ok()?;
+        let mut starts = Vec::new();
+        for follower in followers {
+            let logs = within_timeout(admin.local_starts(follower.0, &self.log.replica.topic)).await;
+            let log = logs.into_iter().flatten().find(|log| log.partition == id.partition);
+            starts.extend(log.map(|log| (log.local_start_offset, follower)));
+        }
+        starts.into_iter().min().filter(|(offset, _)| *offset < end_offset).map(|(_, follower)| follower)
     }
 
     /// Returns the last of the damaged objects in `manifest` that is still damaged, and removes the later ones.
@@ -99,59 +126,37 @@ impl Leader<'_> {
     }
 
     /// Downloads `object`, and shows any damage in the health check.
-    pub(super) async fn is_damaged(&self, object: &Entry) -> Result<bool, TierError> {
-        match self.tier.verify_object(self.log, object).await {
+    async fn is_damaged(&self, object: &Entry) -> Result<bool, TierError> {
+        let _verifying = self.tier.verifications.acquire().await;
+        match self.log.folder.download(object).finish().await {
             Err(damage @ TierError::Damaged(_)) => {
                 self.log.note_damage(object.base_offset.max(self.manifest()?.start_offset), &damage);
                 Ok(true)
             }
-            verified => verified.map(|()| false),
+            verified => verified.map(|_| false),
         }
     }
 
     /// Returns `None` within a damaged page, which the listing reports.
-    pub(super) async fn object_at(&self, offset: Offset) -> Result<Option<Entry>, TierError> {
+    async fn object_at(&self, offset: Offset) -> Result<Option<Entry>, TierError> {
         match self.tier.pages(self.log).object_at(&*self.manifest()?, offset).await {
             Err(TierError::Damaged(_)) => Ok(None),
             found => found,
         }
     }
 
-    /// The objects that are known to be lost end at `known_end_offset`. Only an audit clears the offsets after it.
-    async fn record_loss(
-        &mut self,
-        mut manifest: Manifest,
-        known_end_offset: Offset,
-        checked_offset: Option<Offset>,
-    ) -> Result<(), TierError> {
-        manifest.note_report(checked_offset.map_or(0, |offset| offset + 1), known_end_offset);
-        let needs_audit = known_end_offset < manifest.lost_end_offset;
-        if manifest != *self.manifest()? {
-            // The bucket may refuse the write.
-            self.log.report_loss(manifest.lost_end_offset)?;
-            self.commit(manifest).await?;
-        }
-        {
-            let mut status = self.log.status.lock();
-            status.is_in_doubt = false;
-            status.suspect_offset.take_if(|offset| Some(*offset) == checked_offset);
-            status.audit = needs_audit.then_some(DueAudit { known_end_offset });
-        }
-        publish(self.log, &self.manifest()?)
-    }
-
-    /// Returns false if nothing of `lost` could be saved.
-    pub(super) async fn repair_entry(&mut self, lost: Entry) -> Result<bool, TierError> {
+    /// Saves as much of `lost` as the leader has.
+    async fn repair_entry(&mut self, lost: Entry) -> Result<(), TierError> {
         let mut manifest = Manifest::clone(&*self.manifest()?);
         if !manifest.has_room_for_repairs() {
-            return Ok(false);
+            return Ok(());
         }
         let pages = self.tier.pages(self.log);
         let copies = match pages.cached_children(&lost) {
             Some(children) => Some(children.to_vec()),
             None => self.tier.upload_again(self.log, &manifest, &lost).await?,
         };
-        let Some(copies) = copies else { return Ok(false) };
+        let Some(copies) = copies else { return Ok(()) };
         // After a partial repair, the first entry is what remains lost.
         let still_lost = copies.first().filter(|first| first.id == lost.id);
         let offsets = still_lost.map_or(lost.base_offset, |first| first.end_offset)..lost.end_offset;
@@ -160,6 +165,6 @@ impl Leader<'_> {
         tracing::warn!(replica = %self.log.replica, ?offsets, "records that the bucket had lost were uploaded again");
         self.log.status.lock().unreadable.take_if(|(offset, _)| offsets.contains(offset));
         self.collect_again();
-        Ok(true)
+        Ok(())
     }
 }

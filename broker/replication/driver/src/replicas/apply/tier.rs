@@ -5,7 +5,6 @@
 //! log stays *short* until its leader has answered, and is then copied again.
 
 use super::ReplicaApplier;
-use crate::replicas::leader_word::LeaderWord;
 use crate::replicas::partition::ReplicaState;
 use crate::replicas::{Partition, lock_log};
 use ottla_controller::restore::must_resume;
@@ -26,19 +25,13 @@ impl ReplicaApplier {
             partition.leader == self.me && self.is_registered_in(image) && state.leader().is_err();
         state.tier.must_resume =
             is_elected && image.topic(topic_id).is_some_and(|topic| must_resume(image, topic, partition));
-        // The health check must hear of a loss from the new leader before its predecessor drops the report.
-        let inherits_loss = is_elected && state.tier.lost_end_offset > Some(0);
-        if state.tier.must_resume || inherits_loss {
+        if state.tier.must_resume {
             replica.wake_tier();
         }
         let is_same_epoch = state.leader_epoch() == partition.leader_epoch;
         let earlier_tier_id = std::mem::replace(&mut state.tier.id, image.tier_id(topic_id));
         if state.tier.id != earlier_tier_id || !is_same_epoch {
             state.tier.rebuild = None;
-        }
-        if state.tier.id != earlier_tier_id {
-            state.tier.lost_end_offset = None;
-            state.tier.word = LeaderWord::default();
         }
         let Ok(mut log) = lock_log(&state.log) else { return };
         let has_ended = log.tier_id().is_some_and(|tier_id| image.has_tier_ended(topic_id, tier_id));

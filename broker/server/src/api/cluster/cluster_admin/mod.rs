@@ -115,8 +115,7 @@ fn authorize(context: &Context, request: AdminRequest) -> Result<AdminRequest, (
         AdminRequest::Tier(
             TierRequest::Compare {}
             | TierRequest::DescribeReplicas { .. }
-            | TierRequest::DescribeLosses { .. }
-            | TierRequest::DescribeLocalStart { .. }
+            | TierRequest::DescribeLocalStarts { .. }
             | TierRequest::ReportDamage { .. },
         ) => &[Operation::ClusterAction],
     };

@@ -36,11 +36,8 @@ pub(super) async fn handle(context: &Context, request: TierRequest) -> AdminResp
         (TierRequest::DescribeReplicas { topic }, Some(tier)) => {
             tier.describe_replicas(&topic).await.map(TierResponse::Replicas)
         }
-        (TierRequest::DescribeLosses { topic }, Some(tier)) => {
-            tier.describe_losses(&topic).await.map(TierResponse::Losses)
-        }
-        (TierRequest::DescribeLocalStart { partition }, Some(tier)) => {
-            tier.first_local_offset(partition).await.map(|offset| TierResponse::LocalStart { offset })
+        (TierRequest::DescribeLocalStarts { topic }, Some(tier)) => {
+            tier.describe_local_starts(&topic).await.map(TierResponse::LocalStarts)
         }
         (TierRequest::ReportDamage { partition, last_offset }, Some(tier)) => {
             tier.clone().accept_suspicion(partition, last_offset).await.map(|()| TierResponse::Done {})
