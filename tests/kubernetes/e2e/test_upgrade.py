@@ -41,6 +41,9 @@ def previous(tmp_path):
     archive = subprocess.check_output(["git", "archive", PREVIOUS, "charts"], cwd=ROOT)
     subprocess.run(["tar", "-x", "-C", tmp_path], input=archive, check=True)
     chart = tmp_path / "charts" / "ottla"
+    # Until its release, this chart has the version of the last one, and the operator's pods would stay as they are.
+    described = yaml.safe_load((chart / "Chart.yaml").read_text())
+    (chart / "Chart.yaml").write_text(yaml.safe_dump(described | {"version": described["version"] + "-previous"}))
     for kind, field in NEW.items():
         path = chart / "files" / "crds" / f"{kind}.yaml"
         older = yaml.safe_load(path.read_text())
