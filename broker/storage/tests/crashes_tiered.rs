@@ -69,8 +69,9 @@ fn a_log_start_with_the_suffix_of_an_earlier_release_is_read_and_raised() {
     for (start_offset, next_offset) in [(0, 10), (10, 20)] {
         machine.crash();
         let log = machine.start().get(&partition()).unwrap();
-        assert_eq!((log.lock().tier_id(), log.lock().log_start_offset()), (Some(TIER_ID), start_offset));
-        log.lock().delete_records_before(next_offset).unwrap();
+        let mut log = log.lock();
+        assert_eq!((log.tier_id(), log.log_start_offset()), (Some(TIER_ID), start_offset));
+        log.delete_records_before(next_offset).unwrap();
     }
 }
 
