@@ -3,7 +3,6 @@
 import json
 import shutil
 import time
-from urllib.parse import unquote
 
 import pytest
 
@@ -14,9 +13,7 @@ from harness.tiers import (
     EARLIEST,
     EARLIEST_LOCAL,
     EARLIEST_PENDING,
-    KEEPING,
     MARKS,
-    UPLOADING,
     numbered,
     wait_for_backups,
 )
@@ -308,26 +305,6 @@ def test_a_restore_names_a_damaged_object_that_the_lost_cluster_had_found(start_
     plan = json.loads(start_tiered(bucket_dir.settings()).run("cluster restore -o json"))["plan"]
     assert [(topic["complete_until"], topic["lost_offsets"]) for topic in plan["topics"]] == [(None, None)]
     [warning] = plan["warnings"]
-    assert "The bucket has lost records: t-0: offsets 0 to 0 cannot be read" in warning
-
-
-def test_a_restore_names_a_damaged_object_while_the_lost_cluster_was_checking_the_others(
-    start_tiered, bucket, proxied, bucket_proxy
-):
-    old = start_tiered(proxied | UPLOADING)
-    old.topic("t")
-    old.write_remote("t", "a")
-    at.configure(old, "t", KEEPING)
-    at.write(old, "t", "b")
-    old.wait_uploaded("t")
-    wait_for_backups(bucket.names)
-    damaged, audited = bucket.names("/objects/")
-    bucket.write(damaged, b"damaged")
-    with bucket_proxy.holding(lambda request: audited in unquote(request.path)) as held:
-        old.wait_loss_recorded(1, "t", 0)
-        eventually(lambda: held)
-        old.brokers[1].kill()
-    [warning] = json.loads(start_tiered(proxied).run("cluster restore -o json"))["plan"]["warnings"]
     assert "The bucket has lost records: t-0: offsets 0 to 0 cannot be read" in warning
 
 

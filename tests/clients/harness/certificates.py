@@ -91,7 +91,8 @@ class Authority:
         """The name and the key of `other`, with a further certificate from this CA."""
         twin = copy.copy(other)
         twin.certificate, request, extensions = (other.directory / f"{next(_serials)}.{end}" for end in ("crt", "csr", "cnf"))
-        extensions.write_text(f"basicConstraints=critical,CA:true\n{extension}\n")
+        # Python demands the key usage of a CA. OpenSSL takes the last line of each name.
+        extensions.write_text(f"basicConstraints=critical,CA:true\nkeyUsage=keyCertSign,cRLSign\n{extension}\n")
         openssl("x509", "-x509toreq", "-in", other.certificate, "-key", other.key, "-out", request)
         openssl("x509", "-req", "-in", request, "-CA", self.certificate, "-CAkey", self.key, "-extfile", extensions,
                 "-days", days, "-out", twin.certificate)
