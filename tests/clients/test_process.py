@@ -205,10 +205,9 @@ def test_a_start_on_a_full_disk_works_and_reads_are_served(start_broker):
             wait_for_leader(wire, "t")
             assert code(produce(wire, "t", batches.batch([b"kept" * 1000]))) == "NONE"
         broker.stop()
-        with open(folder / "ballast", "wb") as file, contextlib.suppress(OSError):
+        with open(folder / "ballast", "wb", buffering=0) as file, contextlib.suppress(OSError):
             while True:
                 file.write(b"\0" * 65536)
-                file.flush()
         broker.restart()
         with broker.wire() as wire:
             eventually(lambda: len(batches.parse(fetch(wire, "t", 0)["Records"])) == 1)
