@@ -91,11 +91,9 @@ fn open(options: &Options, credentials: &Credentials) -> Result<Arc<dyn ObjectSt
         }
         Cloud::Gcs => {
             let overrides = [(GoogleConfigKey::BaseUrl, &options.endpoint)];
-            Arc::new(
-                configured!(GoogleCloudStorageBuilder::new(), "GOOGLE_", overrides)
-                    .with_bucket_name(bucket)
-                    .build()?,
-            )
+            // A bulk delete needs Google's JSON API, which a server with only its XML API lacks.
+            let builder = GoogleCloudStorageBuilder::new().with_disable_bulk_delete(true);
+            Arc::new(configured!(builder, "GOOGLE_", overrides).with_bucket_name(bucket).build()?)
         }
         Cloud::Azure { account } => {
             let overrides =
