@@ -45,11 +45,12 @@ pub fn plan(
     }
     let voters = &membership.voters;
     let selection = select(&nodes, voters, status);
-    let promotion = next_promotion(&nodes, voters, &selection).map(MembershipChange::AddVoter);
+    let incoming = next_promotion(&nodes, voters, &selection);
+    let promotion = incoming.map(MembershipChange::AddVoter);
     if promotion.is_some() && nodes.staying_voters(voters) < selection.seats {
         return promotion;
     }
-    if let Some(departing) = next_departure(&nodes, voters, &selection, leader, status) {
+    if let Some(departing) = next_departure(&nodes, voters, &selection, incoming, leader, status) {
         let is_registered = nodes.is_registered(departing);
         let change = if is_registered { MembershipChange::AddLearner } else { MembershipChange::Remove };
         return Some(change(departing));
@@ -120,6 +121,7 @@ fn next_departure(
     nodes: &Nodes<'_>,
     voters: &BTreeSet<NodeId>,
     selection: &Selection,
+    incoming: Option<NodeId>,
     leader: NodeId,
     status: &QuorumStatus,
 ) -> Option<NodeId> {
@@ -127,10 +129,9 @@ fn next_departure(
     let blocks_spread = selection.voters.is_subset(voters) && improves_spread(nodes, voters, selection);
     let has_surplus = voters.len() > selection.seats || blocks_spread;
     let unselected = voters.difference(&selection.voters).copied().filter(|node| *node != leader);
-    let successor = next_promotion(nodes, voters, selection).filter(|_| voters.len() > 2);
-    let goes_first = |node| {
-        !nodes.is_running(node) && successor.is_some_and(|successor| nodes.share_rack(node, successor))
-    };
+    let incoming = incoming.filter(|_| voters.len() > 2);
+    let goes_first =
+        |node| !nodes.is_running(node) && incoming.is_some_and(|incoming| nodes.share_rack(node, incoming));
     let due = unselected.filter(|node| {
         has_surplus || !nodes.is_registered(*node) || nodes.is_barred(*node) || goes_first(*node)
     });

@@ -21,8 +21,8 @@ use std::ops::Range;
 use std::sync::Arc;
 use std::time::Duration;
 
-/// The moved logs of one leader, with the names of their topics.
-type Questions = Vec<(Arc<str>, MovedLog, MovedRecords)>;
+/// The moved logs of one leader, by the name of their topic.
+type Questions = BTreeMap<Arc<str>, Vec<(MovedLog, MovedRecords)>>;
 
 enum Verdict {
     Delete,
@@ -65,7 +65,7 @@ impl Tier {
         for log in logs {
             match self.next_step(&log).await {
                 Ok(Step::Ask { leader, topic, records }) => {
-                    by_leader.entry(leader).or_default().push((topic, log, records));
+                    by_leader.entry(leader).or_default().entry(topic).or_default().push((log, records));
                 }
                 Ok(Step::Apply(verdict)) => outcome = outcome.and(self.apply(log, verdict).await),
                 Err(error) => outcome = outcome.and(Err(error)),
@@ -86,16 +86,26 @@ impl Tier {
     async fn ask_leader(&self, leader: BrokerId, questions: Questions) -> Result<(), TierError> {
         let admin = within_timeout(self.own_cluster()).await?;
         let mut outcome = Ok(());
-        for (topic, log, records) in questions {
-            // An answer from before the last confirmation could be hours old.
-            let answers = within_timeout(admin.local_starts(leader.0, &topic)).await?;
-            let led = answers.iter().find(|it| it.partition == log.partition.partition && it.is_leader);
-            let verdict = match led.map(|led| only_in_bucket(records.first_offset, led)) {
-                Some(offsets) if offsets.is_empty() => Ok(Verdict::Delete),
-                Some(offsets) => self.confirm_moved(&admin, leader, &log, records, offsets).await,
-                None => Ok(Verdict::Wait),
-            };
-            outcome = outcome.and(async { self.apply(log, verdict?).await }.await);
+        for (topic, logs) in questions {
+            let mut known = None;
+            for (log, records) in logs {
+                let starts = match known.take() {
+                    Some(starts) => starts,
+                    None => within_timeout(admin.local_starts(leader.0, &topic)).await?,
+                };
+                let led = starts.iter().find(|it| it.partition == log.partition.partition && it.is_leader);
+                let verdict = match led.map(|led| only_in_bucket(records.first_offset, led)) {
+                    // A confirmation can take hours, so the next log needs a new answer.
+                    Some(offsets) if !offsets.is_empty() => {
+                        self.confirm_moved(&admin, leader, &log, records, offsets).await
+                    }
+                    without_bucket => {
+                        known = Some(starts);
+                        Ok(without_bucket.map_or(Verdict::Wait, |_| Verdict::Delete))
+                    }
+                };
+                outcome = outcome.and(async { self.apply(log, verdict?).await }.await);
+            }
         }
         outcome
     }
