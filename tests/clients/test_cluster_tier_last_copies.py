@@ -166,7 +166,7 @@ def test_a_moved_log_outlasts_an_outage_of_the_bucket_and_a_restart(start_tiered
     keeper = cluster.brokers[1]
     folder = keeper.partition_dir("t")
     kept_bytes = read_segments(folder)
-    with bucket_proxy.intercepting(lambda request: "/topics/" in unquote(request.path) and 403):
+    with bucket_proxy.holding(lambda request: "/topics/" in unquote(request.path)):
         cluster.move("t", [2])
         eventually(lambda: not folder.exists())
         keeper.kill()
@@ -233,3 +233,65 @@ def test_a_follower_keeps_no_deleted_records_that_the_manifest_still_lists(start
         eventually(lambda: cluster.is_whole("t"), 60)
     assert list(follower.partition_dir("t").parent.glob("*-stray")) == []
     assert cluster.values("t") == numbered(6, 18)
+
+
+def test_no_replica_deletes_records_before_a_new_leader_has_read_the_manifest(
+    start_tiered, bucket, proxied, bucket_proxy
+):
+    cluster = start_tiered(proxied | UPLOADING, 3)
+    cluster.topic("t", KEEPING, on=[1, 2, 3])
+    at.write(cluster, "t", numbered(0, 9))
+    cluster.wait_uploaded("t")
+    latest = max(bucket.names("/manifests/"))
+    folder = latest.split("/manifests/")[0]
+    bucket.remove(latest)
+    with bucket_proxy.holding(lambda request: folder in unquote(request.path)):
+        at.elect(cluster, "t", 2)
+        run_local_retention(cluster)
+        assert first_local_offsets(cluster) == [0, 0, 0]
+    eventually(lambda: first_local_offsets(cluster) == [9, 9, 9], 60)
+    assert cluster.values("t") == numbered(0, 9)
+    cluster.wait_healthy()
+
+
+def test_a_takeover_of_an_emptied_bucket_deletes_nothing_before_it_is_uploaded_again(
+    start_tiered, bucket, proxied, bucket_proxy
+):
+    cluster = start_tiered(proxied | UPLOADING, 3)
+    cluster.topic("t", KEEPING)
+    at.write(cluster, "t", numbered(0, 9))
+    cluster.wait_uploaded("t")
+    [folder] = {name.split("/objects/")[0] for name in bucket.names("/objects/")}
+    for name in bucket.names():
+        bucket.remove(name)
+    cluster.wait_problem("the bucket lacks this cluster's objects")
+    at.configure(cluster, "t", {"local.retention.ms": 200})
+    with bucket_proxy.holding(lambda request: request.command == "PUT" and f"{folder}/manifests" in request.path):
+        cluster.run("cluster take-over --execute --force")
+        run_local_retention(cluster)
+        assert first_local_offsets(cluster) == [0, 0, 0]
+    eventually(lambda: first_local_offsets(cluster) == [9, 9, 9], 60)
+    assert cluster.values("t") == numbered(0, 9)
+    cluster.wait_healthy()
+
+
+@pytest.mark.parametrize("kept_share", [0, 0.5], ids=["empty", "half"])
+@pytest.mark.parametrize("store", ["directory", "s3"])
+def test_an_object_that_was_cut_short_is_repaired(start_tiered, bucket, bucket_dir, store, kept_share):
+    cluster = start_tiered((bucket if store == "s3" else bucket_dir).settings() | UPLOADING, 1)
+    cluster.topic("t", KEEPING)
+    write_uploaded(cluster, 0, 9)
+
+    def cut(content):
+        return content[: int(len(content) * kept_share)]
+
+    if store == "s3":
+        name = bucket.names("/objects/")[0]
+        bucket.write(name, cut(bucket.read(name)))
+    else:
+        path = bucket_dir.files("/objects/")[0]
+        path.write_bytes(cut(path.read_bytes()))
+    at.configure(cluster, "t", {"local.retention.ms": 200})
+    eventually(lambda: first_local_offsets(cluster) == [9], 60)
+    assert cluster.values("t") == numbered(0, 9)
+    cluster.wait_healthy()

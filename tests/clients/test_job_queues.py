@@ -32,6 +32,16 @@ def queue(bootstrap, tmp_path, name):
     return Queue(Shell(tmp_path, bootstrap), bootstrap, name)
 
 
+def test_a_late_acknowledgement_counts_until_another_worker_has_the_job(queue):
+    queue.create("--lock 1s --backoff 0s --prefetch 2").write([b"a", b"b"])
+    slow, other = queue.member(), queue.member()
+    assert slow.fetch() == {0: 1, 1: 1}
+    assert other.fetch(1) == {0: 2}
+    assert slow.fetch() == {}
+    assert (slow.ack((0, 1, ACCEPT)), other.ack((0, 0, ACCEPT))) == (INVALID_RECORD_STATE, 0)
+    assert queue.counts("lag", "dead") == [0, 0]
+
+
 def test_a_connection_with_a_job_is_not_idle(start_broker, tmp_path):
     bootstrap = start_broker(SETTINGS | {"connections.max.idle.ms": 1500}).bootstrap
     queue = Queue(Shell(tmp_path, bootstrap), bootstrap, "q").create("--lock 12h").write([b"a"])

@@ -11,7 +11,7 @@ import pytest
 
 from conftest import wait_for_leader
 from harness import batches, brokers
-from harness.disks import small_disk
+from harness.disks import fill, small_disk
 from harness.tools import complete
 from harness.waiting import eventually
 from harness.wire import create_topic, error_name, fetch, list_offset, produce, topic_id
@@ -205,9 +205,7 @@ def test_a_start_on_a_full_disk_works_and_reads_are_served(start_broker):
             wait_for_leader(wire, "t")
             assert code(produce(wire, "t", batches.batch([b"kept" * 1000]))) == "NONE"
         broker.stop()
-        with open(folder / "ballast", "wb", buffering=0) as file, contextlib.suppress(OSError):
-            while True:
-                file.write(b"\0" * 65536)
+        fill(folder)
         broker.restart()
         with broker.wire() as wire:
             eventually(lambda: len(batches.parse(fetch(wire, "t", 0)["Records"])) == 1)

@@ -36,7 +36,7 @@ impl Brokers {
     }
 
     fn run(&mut self, id: usize) {
-        // Cargo builds the example with the tests, in a sibling of their `deps` directory.
+        // Cargo builds the example with the tests, in a directory above theirs.
         let test = std::env::current_exe().unwrap();
         let mut places = test.ancestors().map(|folder| folder.join("examples/cluster_member"));
         let program = places.find(|path| path.exists()).expect("cargo test builds the examples");

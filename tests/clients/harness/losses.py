@@ -18,14 +18,14 @@ def run_local_retention(cluster):
         eventually(lambda end=end: first_local_offsets(cluster, "witness") == [end] * 3)
 
 
-def start_partly_local(start_tiered, settings, size=3):
+def start_partly_local(start_tiered, settings):
     """The bucket has nine records in three objects, and every broker keeps the last six on its disk."""
-    cluster = start_tiered(settings | UPLOADING, size)
+    cluster = start_tiered(settings | UPLOADING, 3)
     # An upload between two slow writes would make a smaller object.
     cluster.topic("t", {"remote.storage.enable": "false"}, on=list(cluster.brokers))
     at.write(cluster, "t", numbered(0, 3))
     assert at.configure(cluster, "t", {"remote.storage.enable": "true"}) == "NONE"
-    eventually(lambda: first_local_offsets(cluster) == [3] * size)
+    eventually(lambda: first_local_offsets(cluster) == [3, 3, 3])
     assert at.configure(cluster, "t", KEEPING | {"remote.log.copy.disable": "true"}) == "NONE"
     at.write(cluster, "t", numbered(3, 9))
     assert at.configure(cluster, "t", {"remote.log.copy.disable": "false"}) == "NONE"
