@@ -3,7 +3,6 @@
 import contextlib
 import re
 import subprocess
-import zlib
 
 from harness import (
     ROOT,
@@ -22,7 +21,7 @@ def test_the_checksums_cover_every_file():
     folder = artifact("SHA256SUMS").parent
     checked = run("sha256sum", "--check", "SHA256SUMS", cwd=folder).splitlines()
     assert sorted(checked) == sorted(f"{path.name}: OK" for path in folder.glob("ottla-*"))
-    assert len(checked) == 6
+    assert len(checked) == 5
 
 
 def test_the_binaries_are_static(prefix):
@@ -41,16 +40,9 @@ def test_every_file_has_the_version_of_the_binaries(prefix, ottla, image):
         assert f"-{version}" in path.name
 
 
-def test_the_symbols_belong_to_the_binary(ottla, tmp_path):
-    run("tar", "-xzf", artifact("*.symbols.tar.gz"), "-C", tmp_path, "--strip-components=1")
-    symbols = tmp_path / "bin/.debug/ottla.debug"
-    assert ".symtab" not in run("readelf", "--sections", ottla)
-    assert "ottla::main" in run("nm", "--demangle", symbols)
-    # A debugger accepts the file by the name and the checksum that the binary has for it.
-    run("objcopy", f"--dump-section=.gnu_debuglink={tmp_path}/link", ottla, tmp_path / "unused")
-    link = (tmp_path / "link").read_bytes()
-    assert link[:-4].rstrip(b"\0").decode() == symbols.name
-    assert int.from_bytes(link[-4:], "little") == zlib.crc32(symbols.read_bytes())
+def test_the_binary_has_what_a_backtrace_needs(ottla):
+    assert ".eh_frame" in run("readelf", "--sections", ottla)
+    assert "ottla::main" in run("nm", "--demangle", ottla)
 
 
 def test_each_name_runs_its_own_program(prefix):
