@@ -353,7 +353,7 @@ def _registration(cluster, number, features, transaction_version=2, **more):
         "features": [
             {"name": "ottla.metadata.version", "min": features[0], "max": features[1]},
             {"name": "transaction.version", "min": 0, "max": transaction_version},
-            {"name": "share.version", "min": 0, "max": 3},
+            {"name": "share.version", "min": 0, "max": 4},
         ],
         "rack": None,
         "directories": [directory],

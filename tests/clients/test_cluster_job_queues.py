@@ -71,3 +71,19 @@ def test_a_worker_does_not_wait_at_an_empty_broker_while_another_has_a_job(queue
     queue.write([b"a"])
     assert there.wire.receive(waiting)["ErrorCode"] == 0
     assert here.fetch() == {0: 1}
+
+
+def test_returned_jobs_outlast_the_death_of_every_broker(tmp_path):
+    with Cluster(3, SETTINGS) as cluster:
+        queue = Queue(Shell(tmp_path, cluster.bootstrap), cluster.bootstrap, "q").create("--partitions 3")
+        queue.shell("for p in 0 1 2; do seq -f $p-%g 4 | ottla produce q -p $p; done")
+        queue.shell("ottla consume q --queue q -n 12 --exec 'exit 65'")
+        queue.wait_for(dead=12, lag=0)
+        queue.shell("ottla topic trim q --before end && ottla queue discard q q/0/0 && ottla queue redrive q")
+        for broker in cluster.brokers.values():
+            broker.kill()
+        cluster.start()
+        queue.wait_for(dead=0, lag=11)
+        expected = [f"{partition}-{number}".encode() for partition in range(3) for number in range(1, 5)]
+        assert sorted(queue.shell("ottla consume q --queue q -n 11").split()) == expected[1:]
+        assert b"0 records redriven" in queue.shell("ottla queue redrive q")

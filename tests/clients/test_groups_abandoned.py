@@ -83,13 +83,13 @@ def test_a_redrive_never_repeats_its_letters(start_with_clock, wall, tmp_path, i
     shell("ottla consume pay --queue pay --count 1 --exec 'exit 65'")
     eventually(lambda: b"charge" in shell("ottla consume dlq.pay --from-beginning --until-end"), 30)
     shell("ottla topic alter dlq.pay --config retention.ms=-1 && ottla queue redrive pay")
+    assert shell("ottla consume pay --queue pay --count 1") == b"charge\n"
     with broker.wire() as wire:
         assert code(commit(wire, "behind", "t", 4)) == "NONE"
         wall.set(30 * DAY)
-        eventually(lambda: gauges(broker)["ottla_groups_abandoned"] == (1 if is_set else 2), 30)
+        eventually(lambda: gauges(broker)["ottla_groups_abandoned"] == (0 if is_set else 1), 30)
         eventually(lambda: ("behind" in groups(wire)) != is_set, 30)
-    shell("ottla queue redrive pay")
-    assert shell("ottla consume pay --from-beginning --until-end").split() == [b"charge", b"charge"]
+    assert b"0 records redriven" in shell("ottla queue redrive pay")
 
 
 def test_the_oldest_abandoned_groups_make_room_for_groups_topics_and_transactional_ids(start_with_clock, wall):

@@ -206,14 +206,17 @@ def test_an_offset_beyond_a_copy_is_retried_instead_of_reset(pair):
         assert code(fetch(client.leader("t"), "t", 9)) == "OFFSET_OUT_OF_RANGE"
 
 
-def test_a_redrive_that_a_standby_refuses_commits_nothing(pair):
+def test_a_standby_refuses_a_redrive_and_has_only_the_waiting_dead_jobs_after_its_promotion(pair):
     east, west = pair
-    headers = " ".join(f"-H __dlq.errors.{it}" for it in ("group=q", "topic=t", "partition=0", "offset=0"))
-    east(f"ottla topic create dlq.q -c errors.deadletterqueue.group.enable=true && ottla produce dlq.q {headers} a")
+    east("ottla queue create q --topic t && ottla consume t --queue q -n 4 --exec 'exit 65'")
+    east("ottla consume dlq.q --from earliest -n 4 && ottla queue discard q t/0/0 t/0/1")
     west.mirror.start().wait_copied("dlq.q")
     west("ottla config set group/q errors.deadletterqueue.topic.name=dlq.q")
     assert "POLICY_VIOLATION" in west("ottla group redrive q", status=1)
-    assert at.committed(west.cluster, "q.redrive", "dlq.q") == -1
+    eventually(lambda: "t/0/0" not in west("ottla queue jobs q --state dead"), 60)
+    west.mirror.promote("t", "dlq.q")
+    assert "2 records redriven" in west("ottla group redrive q")
+    assert west("ottla consume t --queue q -n 2 -q").split() == ["c", "d"]
 
 
 def test_check_compares_the_brokers_and_warns_of_topics_at_risk(start_source, pair, tmp_path):

@@ -39,7 +39,7 @@ def take(queue, count, command="true"):
 @pytest.mark.parametrize("configs", [{}, {"retention.bytes": 1, "ottla.retention.unfinished.bytes": 1 << 30}])
 def test_jobs_stay_until_they_are_finished_and_letters_until_they_are_redriven(tmp_path, configs):
     with Cluster(3, SETTINGS | EXPIRING | {"default.replication.factor": 3}) as cluster:
-        cluster.create("q", configs={"ottla.delivery.group.enable": "true", **configs})
+        cluster.create("q", configs=configs)
         queue = declare(cluster, tmp_path)
         at.write(cluster, "q", "abc")
         take(queue, 1, "exit 65")
@@ -49,10 +49,12 @@ def test_jobs_stay_until_they_are_finished_and_letters_until_they_are_redriven(t
         wait_for_start(cluster, "q", 2)
         assert (at.text(cluster, "q"), at.text(cluster, "dlq.q")) == ("c", "a")
         queue.shell("ottla queue redrive q")
+        at.elect_next(cluster, "dlq.q")
+        assert queue.shell("ottla consume q --queue q --count 1") == b"a\n"
         wait_for_start(cluster, "dlq.q", 1)
-        assert at.text(cluster, "q") == "ca"
+        assert at.text(cluster, "q") == "c"
         eventually(lambda: queue.shell("ottla queue delete q"), 60)
-        wait_for_start(cluster, "q", 4)
+        wait_for_start(cluster, "q", 3)
 
 
 def test_the_bucket_keeps_unfinished_jobs(start_tiered, bucket_dir, tmp_path):

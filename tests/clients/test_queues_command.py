@@ -2,7 +2,6 @@
 
 import json
 import os
-import random
 import re
 import signal
 import socket
@@ -10,7 +9,7 @@ from pathlib import Path
 
 import pytest
 
-from harness import batches, brokers
+from harness import brokers
 from harness.cli import Shell
 from harness.cluster import Cluster
 from harness.queues import Member
@@ -24,7 +23,7 @@ SETTINGS = {
     "share.coordinator.state.topic.num.partitions": 3,
 }
 TAKE = "ottla consume $T --queue $G"
-HOLD = f"exec {TAKE} --exec 'touch started; until [ -e finish ]; do sleep 0.05; done; cat'"
+HOLD = f"exec {TAKE} --exec 'echo $$ > pid; mv pid started; until [ -e finish ]; do sleep 0.05; done; cat'"
 
 
 class Queue(Shell):
@@ -80,7 +79,7 @@ def test_the_examples_of_the_guide_print_what_it_describes(start_broker, tmp_pat
     assert "\none\ntwo\nGroup        jobs (share)\n" in first
     assert first.splitlines()[-1].split()[:11] == ["jobs", "0", "2", "1", "1", "0", "0", "0", "0", "1", "0"]
     assert b"5000" in shell("ottla config get group/jobs ottla.share.retry.backoff.ms")
-    assert "three\njobs: 1 record redriven from dlq.jobs\n" in letters
+    assert "three  no such user\njobs: 1 record redriven from dlq.jobs\n" in letters
     # On a slow machine both are due at the first fetch.
     assert sorted(delayed.splitlines()[-2:]) == ["later", "now"]
     assert shell("ottla consume jobs --queue jobs -n 1") == b"three\n"
@@ -129,7 +128,7 @@ def test_a_count_that_the_queue_cannot_fill_fails(queue):
 
 
 def test_options_that_contradict_a_queue_are_refused(queue):
-    for option in ["-p 0", "--from 3", "--from-beginning", "-e", "--committed", "--exec cat -f json"]:
+    for option in ["-p 0", "--from 3", "--from-beginning", "-e", "--committed", "--exec cat --keys"]:
         assert b"cannot be used with" in queue(f"{TAKE} {option}", status=2)
     assert b"--queue" in queue("ottla consume $T --exec cat", status=2)
     queue("ottla consume $T --exec cat -e", status=2)
@@ -150,7 +149,8 @@ def test_a_release_counts_although_the_consumer_closes_after_it(queue):
     assert queue.take(1) == [("one", 2)]
 
 
-def test_a_running_command_keeps_its_lock_and_finishes_after_sigterm(queue):
+@pytest.mark.parametrize("stop", [signal.SIGTERM, signal.SIGINT], ids=["sigterm", "ctrl-c"])
+def test_a_running_command_keeps_its_lock_and_finishes_after_a_signal(queue, stop):
     queue("ottla config set group/$G share.record.lock.duration.ms=3000 && ottla produce $T slow other")
     with queue.start(HOLD) as process:
         queue.wait_for_command()
@@ -159,7 +159,7 @@ def test_a_running_command_keeps_its_lock_and_finishes_after_sigterm(queue):
         for change in ["delete $G", "delete-offsets $G -t $T", "reset-offsets $G -t $T --to-latest --execute"]:
             assert b"NON_EMPTY_GROUP" in queue(f"ottla group {change}", status=1)
         assert queue(f"{TAKE} --timeout 4") == b"other\n"
-        process.terminate()
+        os.killpg(process.pid, stop)
         assert b"finishing" in process.stderr.readline()
         queue("touch finish")
         assert (process.communicate(timeout=60)[0], process.returncode) == (b"slow", 0)
@@ -176,7 +176,9 @@ def test_an_interrupted_command_does_not_use_up_a_delivery(queue, twice):
             assert b"finishing" in process.stderr.readline()
             process.terminate()
         else:
-            os.killpg(process.pid, signal.SIGINT)
+            # A service manager signals all processes.
+            process.terminate()
+            os.killpg(int((queue.folder / "started").read_text()), signal.SIGTERM)
         process.communicate(timeout=60)
         assert process.returncode == int(twice)
     assert queue.group("describe", "members") == [0]
@@ -238,101 +240,68 @@ def test_offsets_are_listed_exported_restored_and_deleted(queue):
 
 
 @pytest.mark.parametrize("copy", ["true", "false"])
-def test_a_redrive_restores_each_record_once(queue, copy):
+def test_a_redrive_delivers_each_job_once_and_writes_nothing(queue, copy):
     assert b"no dead-letter topic" in queue("ottla group redrive $G", status=1)
     queue.enable_letters(copy)
     queue("ottla topic alter $T --partitions 2 && ottla produce $T -p 1 -k k -H h=1 -H ottla-deliver-after=1 a b c")
     queue.reject(3)
-    for option, count in [("--dry-run", 3), ("-n 1", 1), ("", 2), ("", 0)]:
+    for option, count in [("--dry-run", 3), ("-n 1", 1), ("--only-this-group", 2), ("", 0)]:
         assert queue.group(f"redrive {option}", "redriven") == [count]
-    rows = queue.records("ottla consume $T -p 1 --from 3 -e")
-    expected = [("k", value, [{"name": "h", "value": "1"}]) for value in "abc"]
-    assert [(row["key"], row["value"], row["headers"]) for row in rows] == expected
+    rows = queue.records(f"{TAKE} -n 3")
+    expected = [(1, offset, "k", value, [{"name": "h", "value": "1"}]) for offset, value in enumerate("abc")]
+    assert [(row["partition"], row["offset"], row["key"], row["value"], row["headers"]) for row in rows] == expected
+    assert queue("ottla consume $T --from earliest -e").split() == [b"a", b"b", b"c"]
+    assert [row["group"] for row in json.loads(queue("ottla group list $G -o json"))] == [queue.environment["G"]]
 
 
 def test_a_redrive_skips_foreign_duplicate_malformed_and_dangling_letters(queue):
     queue.enable_letters("false")
-    queue("ottla produce $T deleted kept")
+    queue("ottla produce $T deleted kept accepted")
     queue.reject(2)
+    assert queue.take(1) == [("accepted", 1)]
     queue("ottla topic trim $T --before 1")
-    queue.write_letter("duplicate", 9)
-    queue.write_letter("foreign", 7, group="other")
+    queue.write_letter("duplicate", 2)
+    queue.write_letter("foreign", 1, group="other")
     queue.write_letter("malformed", "x")
-    queue.write_letter("duplicate", 9)
+    queue.write_letter("duplicate", 2)
     # A recreated topic has another record at the same offset.
-    queue.write_letter("recreated", 9)
+    queue.write_letter("recreated", 2)
     errors = queue("ottla group redrive $G", status=1).decode()
-    assert re.search(r"1 duplicate.*\n.*were deleted.* offset 0\n.*no valid source.* offset 4\n", errors)
-    assert queue.group("redrive", "redriven", "missing") == [0, []]
-    assert queue("ottla consume $T --from 2 -e").split() == [b"kept", b"duplicate", b"recreated"]
-
-
-def test_a_redrive_continues_at_a_record_that_was_refused(queue):
-    queue.enable_letters("true")
-    queue("ottla config set topic/$T max.message.bytes=200 && ottla topic alter $T --partitions 2")
-    large = random.Random(0).randbytes(500).hex()
-    for offset, value in enumerate(["before", large, "behind"]):
-        queue.write_letter(value, offset)
-    queue.write_letter("beside", 0, partition=1)
-    stored = "for p in 0 1; do ottla consume $T -p $p --from earliest -e; done"
-    for _ in range(2):
-        assert b"MESSAGE_TOO_LARGE" in queue("ottla group redrive $G", status=1)
-    assert queue(stored) == b"before\n"
-    queue("ottla config delete topic/$T max.message.bytes && ottla group redrive $G")
-    assert queue(stored).decode().split() == ["before", large, "behind", "beside"]
+    assert re.search(r"1 duplicate.*\n.*are gone: .*/0/0\n.*malformed: dlq.*/0/4\n", errors)
+    assert "1 job must stay dead" in errors
+    assert queue.take(2) == [("kept", 1), ("duplicate", 1)]
+    assert queue.group("redrive", "redriven", "missing") == [1, []]
+    assert queue.take(1) == [("recreated", 1)]
 
 
 @pytest.mark.parametrize("copy", ["true", pytest.param("false", marks=pytest.mark.long)])
-def test_a_redrive_keeps_the_codec_without_which_a_record_is_too_large(queue, server, name, copy):
+def test_a_returned_job_keeps_the_codec_without_which_its_next_letter_is_too_large(queue, copy):
     queue.enable_letters(copy)
-    queue("ottla config set topic/$T max.message.bytes=5000")
+    queue("for topic in $T dlq.$T; do ottla config set topic/$topic max.message.bytes=5000; done")
     large = b"job " * 10_000
     for codec in ["gzip", "snappy", "lz4", "zstd"]:
         queue(f"ottla produce $T -z {codec}", stdin=large)
     queue("ottla produce $T small")
-    queue.reject(5)
-    assert [queue.group("redrive", "redriven") for _ in range(2)] == [[5], [0]]
-    assert queue("ottla consume $T --from 5 -e").splitlines() == [large] * 4 + [b"small"]
-    stored = batches.parse(server.segments(name)[0].read_bytes())
-    assert [batch.codec for batch in stored] == [1, 2, 3, 4, 0] * 2
+    for _ in range(2):
+        queue.reject(5)
+        eventually(lambda: queue.group("describe", "dead") == [5], 30)
+        assert [queue.group("redrive", "redriven") for _ in range(2)] == [[5], [0]]
+    if copy == "true":
+        queue("ottla topic trim $T --before end")
+    assert queue(f"{TAKE} -n 5").splitlines() == [large] * 4 + [b"small"]
 
 
-def test_a_redrive_to_one_group_needs_the_topics_setting_and_makes_room_for_its_header(queue, name):
-    queue.enable_letters("true")
-    queue("ottla config set topic/$T max.message.bytes=570 && ottla produce $T", stdin=b"x" * 500)
-    queue.reject(1)
-    for option in ("--dry-run", ""):
-        errors = queue(f"ottla group redrive $G --only-this-group {option}", status=1)
-        assert b"set ottla.delivery.group.enable=true" in errors
-    queue("ottla config set topic/$T ottla.delivery.group.enable=true && ottla group redrive $G --only-this-group")
-    (row,) = queue.records("ottla consume $T --from 1 -e")
-    assert (row["value"], row["headers"]) == ("x" * 500, [{"name": "ottla-group", "value": name}])
-
-
-@pytest.mark.long
-def test_letters_that_alternate_between_partitions_are_redriven_once_over_several_commits(queue, name):
-    def letter(offset):
-        fields = {"topic": name, "partition": offset % 2, "offset": offset, "group": name}
-        headers = [{"name": f"__dlq.errors.{key}", "value": str(value)} for key, value in fields.items()]
-        return json.dumps({"value": offset, "headers": headers})
-
-    queue.enable_letters("true")
-    queue("ottla topic alter $T --partitions 2")
-    queue("ottla produce dlq.$T -f json", stdin="\n".join(map(letter, range(500))).encode())
-    assert queue.group("redrive", "redriven", "duplicates") == [500, 0]
-    assert sorted(map(int, queue("ottla consume $T --from earliest -e").split())) == list(range(500))
-
-
-def test_a_dry_run_and_a_redrive_agree_on_a_deleted_partition(queue):
+def test_the_jobs_of_a_deleted_partition_stay_dead_until_it_has_their_offsets_again(queue):
     queue.enable_letters("true")
     queue("ottla topic alter $T --partitions 2 && ottla produce $T -p 1 a")
     queue.reject(1)
-    for change in ("ottla topic delete $T --yes", "ottla topic create $T --partitions 1"):
+    for change in ("ottla topic delete $T --yes", "ottla topic create $T --partitions 2"):
         queue(change)
         for option in ("--dry-run", ""):
-            assert b"-1: it does not exist; create it" in queue(f"ottla group redrive $G {option}", status=1)
-    queue("ottla topic alter $T --partitions 2")
-    assert queue.group("redrive", "redriven") == [1]
+            assert b"1 job must stay dead" in queue(f"ottla group redrive $G {option}", status=1)
+    queue("ottla produce $T -p 1 b")
+    assert queue.take(1) == [("b", 1)]
+    assert (queue.group("redrive", "redriven"), queue.take(1)) == ([1], [("a", 1)])
 
 
 def test_a_consumer_outlives_a_killed_leader_and_coordinator(tmp_path):

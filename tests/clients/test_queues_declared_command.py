@@ -106,7 +106,7 @@ def test_a_refused_queue_leaves_nothing_behind(shell):
     shell("ottla topic create dead.plain")
     for options, reason in [
         ("--lock 13h", b"share.record.lock.duration.ms"),
-        ("--max-deliveries 1", b"share.delivery.count.limit"),
+        ("--backoff 2h", b"ottla.share.retry.backoff.ms"),
         ("--filter type", b"INVALID_CONFIG"),
         ("--dead-letter-topic $Q.dead", b"must start with dead."),
         ("--dead-letter-topic dead.plain", b"INVALID_CONFIG"),
@@ -156,18 +156,6 @@ def test_deleting_a_queue_needs_its_workers_stopped_and_keeps_its_topics(shell):
     assert shell("ottla consume $Q dead.$Q --from earliest -e") == b"job\n"
 
 
-def test_a_redrive_reaches_only_its_queue_unless_all_groups_are_asked_for(shell):
-    def reject(letters):
-        shell(f"{TAKE} -n 1 --exec 'exit 65' && ottla consume dead.$Q --from earliest -n {letters}")
-
-    shell("ottla queue create $Q && ottla queue create $Q.other --topic $Q && ottla produce $Q job")
-    reject(1)
-    shell("ottla queue redrive $Q")
-    reject(2)
-    shell("ottla queue redrive $Q --all-groups")
-    assert shell(f"{TAKE}.other -n 2 -f '%o\\n'").split() == [b"0", b"2"]
-
-
 def test_an_unusable_dead_letter_topic_is_reported_when_it_is_set(shell):
     change = "ottla config set group/$Q errors.deadletterqueue.topic.name=dead.$Q 2>&1"
     assert b"warning: dead letters cannot be written" in shell(change)
@@ -179,7 +167,7 @@ def test_an_unusable_dead_letter_topic_is_reported_when_it_is_set(shell):
 def test_a_redrive_reports_removed_jobs_without_producing_them(shell):
     shell("ottla queue create $Q && seq 50 | ottla produce $Q && ottla topic trim $Q --before end")
     shell("ottla consume dead.$Q --from earliest -n 1")
-    assert b"skipped 50 records" in shell("ottla queue redrive $Q -o json > report", status=1)
+    assert b"50 records cannot return" in shell("ottla queue redrive $Q -o json > report", status=1)
     report = json.loads(shell("cat report"))
     assert (report["removed"], report["redriven"], report["missing"]) == (50, 0, [])
     assert shell.json("queue redrive $Q")["removed"] == 0

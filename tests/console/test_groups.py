@@ -75,52 +75,73 @@ def test_a_group_is_deleted(page, data, group):
     assert group not in page.inner_text("main")
 
 
-def test_dead_letters_are_redriven_once(page, data, topic):
-    data.write(topic, [(b"a", b"1"), (b"b", b"2"), (b"c", b"3")])
-    data.reject(topic, topic, 2)
+def listed(page):
+    return [link.rsplit("/", 1)[1] for link in page.locator("tbody td:first-child a").all_inner_texts()]
+
+
+def test_dead_jobs_are_retried_or_discarded_once(page, data, topic):
+    data.write(topic, [(b"a", b"<b>1"), (b"b", b"2"), (b"c", b"3"), (b"d", b"4")])
+    data.reject(topic, topic, 3)
     page.goto(f"/groups/show?id={topic}")
-    follow(page, "Dead letters")
-    assert found(page, "key") == ["b", "a"]
-    follow(page, "Redrive")
-    shows(page, "produces 2 records again")
-    assert data.end_offset(topic) == 3
-    submit(page, "Redrive")
-    shows(page, "Redrove 2 records")
-    assert data.read(topic) == list("12312")
-    page.goto(f"/groups/redrive?id={topic}")
-    shows(page, "Nothing to redrive")
+    follow(page, "Jobs")
+    assert listed(page) == ["3"]
+    follow(page, "Dead")
+    shows(page, "<b>1")
+    submit(page, "Filter", key="b")
+    assert listed(page) == ["1"]
+    follow(page, "Discard")
+    submit(page, "Discard")
+    shows(page, "1 job discarded")
+    follow(page, "Retry: all")
+    shows(page, "This concerns 2 jobs")
+    submit(page, "Retry")
+    shows(page, "2 jobs retried")
+    follow(page, "Due")
+    assert (listed(page), data.read(topic)) == (["0", "2", "3"], ["<b>1", "2", "3", "4"])
+    page.goto(f"/groups/retry?id={topic}")
+    shows(page, "No such jobs")
 
 
-def test_a_redrive_takes_only_the_letters_of_its_preview(open_page, node, watch, data, topic):
-    watch.allow_status(409)
-    data.write(topic, [b"1", b"2"])
+def test_a_retry_takes_only_the_jobs_of_its_preview_and_each_of_them_once(open_page, node, data, topic):
+    data.write(topic, [b"1", b"2", b"3"])
     data.reject(topic, topic, 2)
     first, second = open_page(node), open_page(node)
     for page in (first, second):
-        page.goto(f"/groups/redrive?id={topic}")
-    data.write(topic, [b"3"])
+        page.goto(f"/groups/retry?id={topic}")
     data.reject_next(topic, topic, range(2, 3))
-    submit(first, "Redrive")
-    submit_in_vain(second, "Redrive", "since the preview")
-    assert data.read(topic) == list("12312")
-    second.reload()
-    submit(second, "Redrive")
-    assert data.read(topic) == list("123123")
+    submit(first, "Retry")
+    shows(first, "2 jobs retried")
+    submit(second, "Retry")
+    shows(second, "0 jobs retried")
+    assert listed(second) == ["2"]
 
 
-def test_letters_of_a_deleted_topic_wait_until_it_is_created_again(page, node, watch, data, topic):
-    watch.allow_status(404)
+def test_a_purge_spares_the_jobs_that_were_dead_at_its_preview(page, node, data, topic):
+    data.write(topic, [b"1", b"2", b"3"])
+    data.reject(topic, topic, 2)
+    page.goto(f"/groups/purge?id={topic}")
+    node.ottla("queue", "redrive", topic)
+    submit(page, "Purge")
+    shows(page, "1 job purged")
+    assert listed(page) == ["0", "1"]
+
+
+def test_a_dead_letter_is_not_resent(page, watch, data, topic):
+    watch.allow_status(409)
+    data.write(topic, [b"1"])
+    data.reject(topic, topic, 1)
+    page.goto(f"/topics/dlq.{topic}/resend?partition=0&offset=0")
+    shows(page, "retry it on the Jobs tab")
+
+
+def test_the_dead_jobs_of_a_deleted_topic_stay_dead(page, node, data, topic):
     data.write(topic, [b"1", b"2"])
     data.reject(topic, topic, 2)
-    page.goto(f"/groups/redrive?id={topic}")
+    page.goto(f"/groups/retry?id={topic}")
     node.ottla("topic", "delete", topic, "--yes")
-    submit_in_vain(page, "Redrive", "does not exist; create it")
-    page.reload()
-    shows(page, "does not exist; create it")
-    data.create(topic)
-    page.reload()
-    submit(page, "Redrive")
-    assert data.read(topic) == list("12")
+    submit(page, "Retry")
+    shows(page, "2 jobs must stay dead")
+    assert listed(page) == ["0", "1"]
 
 
 def test_records_that_were_deleted_unread_are_named(page, node, group):

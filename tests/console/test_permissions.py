@@ -131,7 +131,7 @@ def test_the_filter_of_a_queue_is_unknown_without_describe_configs(admin, user_w
     user = user_with(Acl(DESCRIBE, TOPIC, "*"), Acl(DESCRIBE, GROUP, "mailers"))
     assert "Filter None" in admin.get("/groups/show", id="mailers").text
     text = user.get("/groups/show", id="mailers").text
-    assert "Paused No" in text and "Filter Unknown" in text and "Order per key Unknown" in text
+    assert "Paused No" in text and "Filter Unknown" in text and "Order, lock and retries Unknown" in text
 
 
 def test_producing_needs_write(leader, user_with, name):

@@ -40,7 +40,7 @@ def setting(page, label):
     return expect(page.locator(f"td:text-is('{label}') + td"))
 
 
-def test_jobs_are_counted_paused_and_limited_without_a_worker(page, watch, data, name, declare):
+def test_jobs_are_counted_paused_and_limited_without_a_worker(page, node, watch, data, name, declare):
     watch.allow_status(400)
     data.create(name, configs={"ottla.delivery.max.delay.ms": "3600000"})
     two_hours_ago = int(time.time() * 1000) - 7_200_000
@@ -50,11 +50,13 @@ def test_jobs_are_counted_paused_and_limited_without_a_worker(page, watch, data,
     for label, text in {"Lag": "6", "Due": "3", "Behind key": "2", "Delayed": "1", "In flight": "0"}.items():
         figure(page, label).to_have_text(text)
     figure(page, "Oldest due").to_contain_text("2 h")
-    setting(page, "Order per key").to_have_text("Yes")
+    setting(page, "Order").to_have_text("Per key")
+    setting(page, "Attempts").to_have_text("36")
 
     follow(page, "Pause")
     submit(page, "Pause")
     shows(page, "The queue is paused")
+    eventually(lambda: "Paused" in Visitor(node).get(f"/groups?q={name}").text, PATIENCE, 0.2)
     figure(page, "Due").to_have_text("0")
     follow(page, "Resume")
     submit(page, "Resume")
@@ -81,8 +83,9 @@ def test_a_filter_applies_only_after_its_preview(page, node, data, topic, declar
     submit(page, "Preview", filter="type=email|sms")
     assert "Filter None" in Visitor(node).get(path).text
     submit(page, "Apply")
-    setting(page, "Filter").to_have_text("type=email|sms")
+    setting(page, "Filter").to_contain_text("type=email|sms")
     figure(page, "Due").to_have_text("2")
+    setting(page, "Filter").to_contain_text("1 record skipped")
 
 
 def test_only_a_queue_is_paused(node, data, topic):
@@ -107,21 +110,28 @@ def test_a_letter_for_removed_jobs_names_their_range(page, node, data, topic, le
     node.ottla("topic", "trim", topic, "--before", "7")
     page.goto(path)
     eventually(lambda: data.end_offset(letters), PATIENCE)
-    follow(page, "Dead letters")
+    page.goto(f"/topics/{letters}")
     assert found(page) == [f"Offset removed before it was finished. 7 records of {topic}-0, offsets 0 to 6"]
-    follow(page, "Redrive")
-    shows(page, "7 records removed before delivery cannot be redriven")
+    page.goto(f"/groups/jobs?id={topic}&state=dead")
+    shows(page, "7 removed records")
+    follow(page, "Retry")
+    shows(page, "7 records cannot return")
 
 
-def test_a_redrive_for_only_this_queue_needs_the_setting_of_the_topic(page, watch, node, data, topic):
-    watch.allow_status(400)
-    data.write(topic, [b"1"])
-    data.reject(topic, topic, 1)
-    page.goto(f"/groups/redrive?id={topic}")
-    page.get_by_label("Only for this queue").check()
-    submit_in_vain(page, "Redrive", "ottla.delivery.group.enable")
-    assert data.end_offset(topic) == 1
-    node.ottla("config", "set", f"topic/{topic}", "ottla.delivery.group.enable=true")
-    submit(page, "Redrive")
-    _, value, headers = data.consume(topic, 2)[1]
-    assert value == b"1" and ("ottla-group", topic.encode()) in headers
+def test_delayed_jobs_are_run_or_cancelled_and_a_purge_drops_the_rest(page, data, name, declare):
+    data.create(name, configs={"ottla.delivery.max.delay.ms": "3600000"})
+    data.write(name, [(key, b"x", [(b"ottla-deliver-after", b"3000000")]) for key in (b"a", b"b", b"c")])
+    path = declare()
+    for key, action, button in [("a", "Run now", "Run now"), ("b", "Cancel", "Cancel jobs")]:
+        page.goto(f"/groups/jobs?id={name}&state=delayed&key={key}")
+        follow(page, action)
+        submit(page, button)
+    page.goto(path)
+    figure(page, "Due").to_have_text("1")
+    figure(page, "Delayed").to_have_text("1")
+    follow(page, "Jobs")
+    follow(page, "Purge the queue")
+    submit(page, "Purge")
+    shows(page, "2 jobs purged")
+    page.goto(path)
+    figure(page, "Lag").to_have_text("0")

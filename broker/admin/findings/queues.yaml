@@ -46,10 +46,15 @@ QueueRecordsGivenUp:
     expr: max by (namespace, cluster, group, topic) (increase(ottla_share_group_dead_records_total[15m])) > 0
   runbook: |
     A share group has given up on records that were rejected, reached the delivery limit, expired or were
-    [removed](#ottlaqueuejobsremoved). The header `__dlq.errors.message` of their
-    [dead letters](develop/queues.md#dead-letters) has the reason. Correct the consumer, then consider
-    `ottla group redrive GROUP`. Without a dead-letter topic, only an offset reset delivers them again. If this is
-    routine for your applications, add the alert to `monitoring.rules.disabled`.
+    [removed](#ottlaqueuejobsremoved). `ottla queue jobs GROUP --state dead` shows them with their reasons.
+    Correct the workers, and then [retry or discard](develop/cli.md#single-jobs) the jobs. Without a dead-letter
+    topic, only an offset reset delivers them again. If this is routine for your applications, add the alert to
+    `monitoring.rules.disabled`.
+
+QueuePaused:
+  severity: notice
+  text: queue {group}{of_cluster} is paused
+  remedy: "`ottla queue resume {group_word}`"
 
 QueueJobsRemoved:
   severity: warning
@@ -101,9 +106,9 @@ QueueKeepsMuch:
     volume on one broker, or its topic already refuses records. `ottla cluster health` names the broker.
 
     For a topic with jobs, run `ottla queue describe QUEUE` and follow the
-    [table above](#ottlaqueueretentionnearlimit). For a dead-letter topic, [redrive](develop/cli.md#redrive) the
-    letters, or remove them with `ottla topic trim`. Finished jobs and redriven letters free their space when the
-    topic's retention ends, so lower that or expand the volume if space is short.
+    [table above](#ottlaqueueretentionnearlimit). For a dead-letter topic,
+    [retry or discard](develop/cli.md#single-jobs) the oldest dead jobs. Finished jobs and their letters free
+    their space when the topic's retention ends, so lower that or expand the volume if space is short.
 
 QueueBlocked:
   severity: warning

@@ -6,6 +6,7 @@ pub mod change;
 pub mod escape;
 pub mod handover;
 pub mod health;
+pub mod jobs;
 pub mod lag;
 pub mod mirror;
 pub mod partitioner;

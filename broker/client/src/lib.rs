@@ -25,10 +25,10 @@ pub use admin::{
     ResolvedOffset, ResourceKind, ScramChange, ScramCredentialInfo, TopicDescription,
 };
 pub use admin::{ClientQuotas, Feature, QuotaChange};
+pub use admin::{JobPass, JobQuery, ShareOffset};
 pub use admin::{
     OpenTransaction, ProducerState, TransactionDescription, TransactionFilter, TransactionListing,
 };
-pub use admin::{Redrive, RedriveOptions, RedriveReport, ShareOffset};
 pub use client::{Client, Dialer};
 pub use connection::{Connection, ResponseSender};
 pub use consumer::{Consumer, ConsumerOptions, Fetched, FetchedRecord, Isolation, Start};
@@ -55,4 +55,4 @@ pub use partitioner::murmur2;
 pub use producer::{Acks, Delivered, Delivery, OutgoingRecord, Producer, ProducerOptions};
 pub use reader::Batches;
 pub use response_memory::{Reservation, ResponseMemory};
-pub use share_consumer::{AcknowledgeType, AcquiredRecord, ShareConsumer};
+pub use share_consumer::{AcknowledgeType, AcquiredRecord, Failure, ShareConsumer};

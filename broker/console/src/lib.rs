@@ -39,7 +39,6 @@ struct App {
     schemas: schemas::Schemas,
     searches: records::Slots,
     requests: Arc<Semaphore>,
-    redriving: Mutex<()>,
     /// Held while a large page is built.
     large_page: Mutex<()>,
 }
@@ -51,13 +50,12 @@ pub fn start(listener: std::net::TcpListener, gateway: Arc<Gateway>) -> std::io:
         ottla_runtime::Pool::exclude_this_thread();
         let runtime =
             tokio::runtime::Builder::new_current_thread().enable_all().max_blocking_threads(4).build()?;
-        let (clients, searches, redriving, large_page) = Default::default();
+        let (clients, searches, large_page) = Default::default();
         let app = Rc::new(App {
             schemas: schemas::Schemas::new(gateway.clone()),
             gateway,
             clients,
             searches,
-            redriving,
             large_page,
             requests: Semaphore::new(CONCURRENT_REQUESTS).into(),
         });

@@ -23,10 +23,6 @@ impl Params {
         Self(form_urlencoded::parse(query.as_bytes()).into_owned().collect())
     }
 
-    pub fn of_one(name: &str, value: String) -> Self {
-        Self([(name.to_owned(), value)].into())
-    }
-
     pub fn add_json(&mut self, body: &[u8]) -> Result<()> {
         let fields: BTreeMap<String, String> = serde_json::from_slice(body)
             .map_err(|_| Error::invalid("The body must be a JSON object of strings."))?;

@@ -65,7 +65,8 @@ async fn visit(app: &Rc<App>, who: Identity, path: &str, params: Params) -> Resu
     Ok(Visit {
         app: app.clone(),
         who,
-        path: path.to_owned(),
+        // A link that began with two slashes would name a host.
+        path: format!("/{}", path.trim_start_matches('/')),
         params,
         client,
         missing: Default::default(),

@@ -3,6 +3,7 @@
 use super::validate_configs::invalid;
 use ottla_metadata::{Image, StaticSettings};
 use ottla_types::settings::group;
+use ottla_types::share::{BACKOFF, MAX_BACKOFF};
 use ottla_types::{ApiError, BrokerId};
 use std::collections::BTreeMap;
 
@@ -17,21 +18,31 @@ pub(super) fn check(
     let broker_value = |key: &str| number(&image.broker_value(key, BrokerId::NONE, file)?);
     for (key, value) in after {
         let Some(value) = number(value) else { continue };
-        let [least, most] = group::bounds(key);
-        if let Some(bound) = least.filter(|bound| broker_value(bound).is_some_and(|least| value < least)) {
-            return Err(invalid(format!("{key} must be greater than or equal to {bound}")));
+        let [least, most] = group::bounds(key).map(|bound| Some((bound?, broker_value(bound?)?)));
+        let allowed = || match (least, most) {
+            (Some((_, least)), Some((_, most))) => format!("from {least} to {most}"),
+            (Some((_, least)), None) => format!("at least {least}"),
+            (None, most) => format!("at most {}", most.map_or(i64::MAX, |(_, most)| most)),
+        };
+        if let Some((bound, _)) = least.filter(|(_, least)| value < *least) {
+            let allowed = allowed();
+            return Err(invalid(format!(
+                "{key} must be greater than or equal to {bound}; it can be {allowed}"
+            )));
         }
-        if let Some(bound) = most.filter(|bound| broker_value(bound).is_some_and(|most| value > most)) {
-            return Err(invalid(format!("{key} must be less than or equal to {bound}")));
+        if let Some((bound, _)) = most.filter(|(_, most)| value > *most) {
+            let allowed = allowed();
+            return Err(invalid(format!("{key} must be less than or equal to {bound}; it can be {allowed}")));
         }
     }
     let effective = |key: &str| match after.get(key) {
         Some(value) => number(value),
         None => group::synonym(key).map_or_else(|| number(group::lookup(key)?.default?), broker_value),
     };
-    let (backoff, max_backoff) = ("ottla.share.retry.backoff.ms", "ottla.share.retry.backoff.max.ms");
-    if effective(backoff) > effective(max_backoff) {
-        return Err(invalid(format!("{backoff} must be less than or equal to {max_backoff}")));
+    if let Some(most) = effective(MAX_BACKOFF).filter(|most| effective(BACKOFF) > Some(*most)) {
+        return Err(invalid(format!(
+            "{BACKOFF} must be less than or equal to {MAX_BACKOFF}; it can be from 0 to {most} until you raise that"
+        )));
     }
     for kind in ["consumer", "share", "streams"] {
         let (session, heartbeat) =

@@ -73,6 +73,7 @@ pub const BUGS: &[(&str, Profile, u64)] = &[
     ("archive-without-dead-letter", Queues, 2),
     ("ignore-key-order", Queues, 1),
     ("forget-removed-jobs", Queues, 3),
+    ("release-letters-of-returned-jobs", Queues, 4),
     ("mirror-skips-validation", Mirror, 6),
     ("mirror-keeps-producers", Mirror, 6),
     ("mirror-leaves-transactions-open", Mirror, 5),

@@ -43,6 +43,7 @@ pub enum Path {
     AcknowledgementConfirmed,
     Redelivered,
     DeliveredAfterDelay,
+    DeliveredAfterReturn,
     DeadLetterRejected,
     DeadLetterAtLimit,
     /// A record was given up after a close, a crash or an expired lock, and its member held nothing else.

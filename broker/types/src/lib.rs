@@ -11,6 +11,7 @@ mod error_code;
 pub mod fail_point;
 mod ids;
 mod internal_topics;
+pub mod jobs;
 pub mod limits;
 pub mod mirror;
 pub mod move_plan;

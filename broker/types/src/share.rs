@@ -14,7 +14,9 @@ pub const DEAD_LETTER_HEADER_PREFIX: &str = "__dlq.errors.";
 /// A letter for a range of removed records also has this header after the prefix, and [`RANGE_COUNT_HEADER`].
 pub const RANGE_LAST_OFFSET_HEADER: &str = "last.offset";
 pub const RANGE_COUNT_HEADER: &str = "record.count";
-/// The consumer group that holds the progress of a share group's redrives has that group's id with this suffix.
+/// A letter has this header after the prefix if more is known about the failure than Kafka's message says.
+pub const REASON_HEADER: &str = "reason";
+/// 0.5.0 stored the progress of a share group's redrives in a consumer group, whose id has this suffix.
 pub const REDRIVE_GROUP_SUFFIX: &str = ".redrive";
 
 /// The group setting that declares a queue, which then subscribes to these topics without any member.
@@ -28,10 +30,18 @@ pub const MAX_IN_FLIGHT: &str = "ottla.share.max.in.flight";
 pub const PAUSED: &str = "ottla.share.paused";
 pub const KEY_ORDER: &str = "ottla.share.key.order.enable";
 pub const FILTER: &str = "ottla.share.filter";
+pub const LOCK_DURATION: &str = "share.record.lock.duration.ms";
+pub const BACKOFF: &str = "ottla.share.retry.backoff.ms";
+pub const MAX_BACKOFF: &str = "ottla.share.retry.backoff.max.ms";
+pub const DELIVERY_LIMIT: &str = "share.delivery.count.limit";
+/// The [`DELIVERY_LIMIT`] that is never reached.
+pub const UNLIMITED_DELIVERIES: i16 = i16::MAX;
+/// The default [`DELIVERY_LIMIT`] of a declared queue. With its default backoff, the retries last for a day.
+pub const QUEUE_DELIVERY_LIMIT: &str = "36";
 /// The topic setting that keeps records until all share groups have finished them, up to a size. Without it, only
 /// declared queues keep records, and without a limit.
 pub const UNFINISHED_BYTES: &str = "ottla.retention.unfinished.bytes";
-/// The topic setting with which a record's header `ottla-group` hides it from all other share groups.
+/// The topic setting with which a record's header `ottla-group` names the only one of its queues that gets it.
 pub const GROUP_HEADER_ENABLE: &str = "ottla.delivery.group.enable";
 
 /// The settings of a newly declared queue, besides [`TOPICS`] and [`DEAD_LETTER_TOPIC`].
@@ -40,16 +50,15 @@ pub const QUEUE_DEFAULTS: [(&str, &str); 8] = [
     (PREFETCH, "1"),
     (DEAD_LETTER_COPY, "true"),
     ("ottla.share.expired.dead.letter.enable", "true"),
-    ("ottla.share.retry.backoff.ms", "1000"),
+    (BACKOFF, "1000"),
     ("share.auto.offset.reset", "earliest"),
     ("share.isolation.level", "read_committed"),
-    ("share.record.lock.duration.ms", "300000"),
+    (LOCK_DURATION, "300000"),
 ];
-/// The settings of a topic that is created for a queue.
-pub const QUEUE_TOPIC_DEFAULTS: [(&str, &str); 2] =
-    [(GROUP_HEADER_ENABLE, "true"), ("ottla.delivery.max.delay.ms", "604800000")];
+/// The setting of a topic that is created for a queue.
+pub const QUEUE_TOPIC_DEFAULT: (&str, &str) = ("ottla.delivery.max.delay.ms", "604800000");
 
-/// The consumer group that stores how far the dead letters of `group` were redriven.
+/// The consumer group that says how far 0.5.0 has redriven the dead letters of `group`.
 #[must_use]
 pub fn redrive_group(group: &str) -> String {
     format!("{group}{REDRIVE_GROUP_SUFFIX}")
@@ -109,6 +118,12 @@ pub struct DueJobs {
     pub initial_offset: Option<i64>,
     /// The limit of the broker that keeps the share-partition from delivering further records.
     pub obstacle: Option<String>,
+    /// The records that the group's filter has skipped since the last offset reset.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub filtered: Option<i64>,
+    /// The dead jobs that nobody has retried or discarded. Without dead letters, these are all that were given up.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub dead: Option<i64>,
 }
 
 impl DueJobs {
@@ -142,6 +157,21 @@ impl QueueStatus {
         let room = self.max_in_flight.map_or(i64::MAX, |limit| (limit - in_flight).max(0));
         due_in_partitions.min(room)
     }
+}
+
+/// The offset of the first dead letter that a group still needs, in each partition of its dead-letter topic.
+#[derive(Debug, Clone, PartialEq, Eq, Default, Serialize, Deserialize)]
+pub struct LetterStarts {
+    pub topic: String,
+    /// The index is the partition. `None` stands for a coordinator that has not answered.
+    pub offsets: Vec<Option<crate::Offset>>,
+}
+
+impl LetterStarts {
+    /// The tag of this value, as JSON, in a group of a DescribeShareGroupOffsets response for all topics.
+    pub const TAG: i32 = 10_001;
+    /// The metadata that tells such an offset from the group's other start offsets while a mirror copies them.
+    pub const MARK: &str = "dead letters";
 }
 
 /// The start offset until the partition's leader has applied `share.auto.offset.reset`.

@@ -179,7 +179,7 @@ groups:
     annotations:
       runbook: docs/alerts.md#ottlaqueuerecordsgivenup
       summary: Share group {{ $labels.group }} of cluster {{ $labels.cluster }} has given up records of {{ $labels.topic }}
-      description: A share group has given up on records that were rejected, reached the delivery limit, expired or were removed. The header `__dlq.errors.message` of their dead letters has the reason. Correct the consumer, then consider `ottla group redrive GROUP`. Without a dead-letter topic, only an offset reset delivers them again. If this is routine for your applications, add the alert to `monitoring.rules.disabled`.
+      description: A share group has given up on records that were rejected, reached the delivery limit, expired or were removed. `ottla queue jobs GROUP --state dead` shows them with their reasons. Correct the workers, and then retry or discard the jobs. Without a dead-letter topic, only an offset reset delivers them again. If this is routine for your applications, add the alert to `monitoring.rules.disabled`.
   - alert: OttlaQueueJobsRemoved
     expr: sum by (namespace, cluster) (increase(ottla_share_outcomes_total{outcome="removed"}[15m]) > 0 or ottla_share_outcomes_total{outcome="removed"} > 0 and ignoring (outcome) time() - process_start_time_seconds < 900)
     labels:

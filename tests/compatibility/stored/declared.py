@@ -21,7 +21,7 @@ NOT_REDRIVEN = {NAMES[0]: [], NAMES[1]: ["dead"]}
 
 
 def _catch_up(cluster: StoredCluster, logs: Logs, topic: str, values: list[str]) -> None:
-    """Waits for exactly these new records, which a broker or a redrive writes, and adds them to `logs`."""
+    """Waits for exactly these new records, which a broker writes, and adds them to `logs`."""
     name = f"{topic}/0"
     known = logs.setdefault(name, [])
 
@@ -48,7 +48,6 @@ def _work(cluster: StoredCluster, logs: Logs, name: str, jobs: list[tuple[str, i
 
 def _redrive(cluster: StoredCluster, logs: Logs, name: str, values: list[str]) -> None:
     assert json.loads(cluster.run(f"queue redrive {name} -o json"))["redriven"] == len(values), name
-    _catch_up(cluster, logs, name, values)
 
 
 def _write(cluster: StoredCluster, logs: Logs, name: str, values: list[str]) -> None:
@@ -68,14 +67,14 @@ def fill(workload: Workload, phase: int) -> None:
     dead = [(value, REJECT) for value in NOT_REDRIVEN[name]]
     _work(cluster, logs, name, [("redriven", ACCEPT), ("redriven too", ACCEPT), *dead])
     _write(cluster, logs, name, UNFINISHED)
-    workload.offsets |= {name: {}, f"{name}.redrive": {f"dlq.{name}/0": 2}}
+    workload.offsets |= {name: {}}
 
 
 def resume(cluster: StoredCluster, logs: Logs) -> None:
     """The unfinished jobs are delivered, and a redrive returns only the letters that the stored one has not."""
     for name in NAMES:
         _redrive(cluster, logs, name, NOT_REDRIVEN[name])
-        *accepted, rejected = UNFINISHED + NOT_REDRIVEN[name]
+        *accepted, rejected = NOT_REDRIVEN[name] + UNFINISHED
         _work(cluster, logs, name, [*((value, ACCEPT) for value in accepted), (rejected, REJECT)])
         _redrive(cluster, logs, name, [rejected])
         _work(cluster, logs, name, [(rejected, ACCEPT)])

@@ -46,6 +46,7 @@ def test_an_archive_opens_whole_and_stays_usable(release, layout, is_rebooted):
         with cluster.anyone() as wire:
             assert finalized_levels(wire) == migrated["levels"], "only an administrator raises the other levels"
         raise_levels(cluster)
+        usage.redrive_dead_jobs()
         usage.use_newest_features()
         usage.finish_move_plans()
         usage.end_mirrors()

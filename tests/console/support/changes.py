@@ -1,6 +1,7 @@
 """Every change of the console, with fields that name something of the shop."""
 
 import html
+import json
 import re
 from pathlib import Path
 from urllib.parse import parse_qsl, urlsplit
@@ -8,6 +9,11 @@ from urllib.parse import parse_qsl, urlsplit
 from .screens import SCREENS
 
 ROUTES = Path(__file__).parents[3] / "broker/console/src/pages/mod.rs"
+
+def plan(topic):
+    return json.dumps([[{"topic": topic, "partition": 0}, {"start": 0, "end": 100}]])
+
+
 CHANGES = {
     "/new-topic": {"name": "unwanted"},
     "/topics/orders/grow": {"partitions": 7},
@@ -21,7 +27,8 @@ CHANGES = {
     "/groups/pause": {"id": "mailers", "paused": "true"},
     "/groups/limit": {"id": "mailers", "limit": 1},
     "/groups/filter": {"id": "mailers", "filter": "type=unwanted"},
-    "/groups/redrive": {"id": "mailers", "plan": "[]"},
+    **{f"/groups/{name}": {"id": "mailers", "plan": plan("dlq.emails")} for name in ("retry", "discard")},
+    **{f"/groups/{name}": {"id": "mailers", "plan": plan("emails")} for name in ("run", "cancel", "purge")},
     "/balance/approve": {"proposal": 1},
     "/transactions/terminate": {"id": "ledger-writer"},
     "/transactions/abort": {"topic": "ledger", "partition": 0, "offset": 40},
@@ -37,7 +44,8 @@ def routes(handler=""):
     """The paths that the source routes to handlers that begin with `handler`."""
     arms = re.findall(rf"^\s*\[(.*)\] => {re.escape(handler)}", ROUTES.read_text(), re.MULTILINE)
     values = {"topic": "orders", "id": "2"}
-    return {"/" + "/".join(values.get(part, part.strip('"')) for part in arm.split(", ")) for arm in arms}
+    paths = (arm.replace("change @ ", "").split(", ") for arm in arms)
+    return {"/" + "/".join(values.get(part, part.strip('"')) for part in parts) for parts in paths}
 
 
 def prepared(visitor, path):

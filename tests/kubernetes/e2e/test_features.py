@@ -14,7 +14,7 @@ def levels(cluster):
 
 
 def test_a_level_is_raised_on_request_and_a_missing_image_stops_no_broker(cluster):
-    assert levels(cluster)["share.version"] == 3
+    assert levels(cluster)["share.version"] == 4
     before = cluster.uids()
     try:
         cluster.ottla("cluster", "features", "--set", "transaction.version=0", "--downgrade")

@@ -89,7 +89,7 @@ def test_a_declared_queue_has_dead_letters_and_redrives_them_only_to_itself(othe
         cluster.ottla("produce", letters, *values, *options)
 
     expiry = {"ottla.share.record.ttl.ms": "3600000"}
-    topic = Topic(cluster, name).manifest(config={"ottla.delivery.group.enable": "true"})
+    topic = Topic(cluster, name).manifest()
     spec = {"clusterRef": {"name": cluster.name}, "queue": {"topics": [name]}, "config": expiry}
     with namespace.having({"apiVersion": "ottla.dev/v1", "kind": "Group", "metadata": {"name": name}, "spec": spec}):
         assert expect("NoSuchTopic")["missingTopics"] == [name]
@@ -104,13 +104,11 @@ def test_a_declared_queue_has_dead_letters_and_redrives_them_only_to_itself(othe
         cluster.ottla("config", "set", "group/audit", "share.auto.offset.reset=earliest")
         assert take("audit", 2) == ["expired", "next"]
 
-        # The letter for another topic lies beyond the first step.
-        cluster.ottla("topic", "create", "other", "--config", "ottla.delivery.group.enable=true")
-        write_letters(name, map(str, range(1000)))
+        # Whoever writes a letter chooses its headers.
+        cluster.ottla("topic", "create", "other")
         write_letters("other", ["stray"])
-        failed = redrive("second")
-        assert (failed["phase"], failed["redriven"]) == ("Failed", 1000) and '"other"' in failed["message"]
-        assert (len(records(name)), records("other")) == (1003, [])
+        assert redrive("second").items() >= {"phase": "Completed", "redriven": 0, "skipped": 1}.items()
+        assert (records(name), records("other")) == (["expired", "next"], [])
 
         change(config={"ottla.share.paused": "true"})
         expect("InvalidConfig")
@@ -118,4 +116,4 @@ def test_a_declared_queue_has_dead_letters_and_redrives_them_only_to_itself(othe
         status = expect("DeadLetterTopicUnusable")
         assert "dlq.typo" in status["deadLetterProblem"] and len(status["configKeys"]) == 2
     eventually(lambda: "DYNAMIC_GROUP_CONFIG" not in cluster.ottla("config", "get", f"group/{name}", "-o", "json"))
-    assert len(records(letters)) == 1002
+    assert len(records(letters)) == 2

@@ -26,11 +26,7 @@ fn describe(broker: i32, backlog: &QueueBacklog) -> Problem {
     let QueueBacklog { queue, topic, bytes, .. } = backlog;
     let (name, word) = (quote(queue), shell_word(queue, "QUEUE"));
     let (oldest, next) = if backlog.has_letters {
-        let topic = shell_word(topic, "TOPIC");
-        (
-            "dead letter",
-            format!("`ottla queue redrive {word}`, or remove the letters with `ottla topic trim {topic}`"),
-        )
+        ("dead letter", format!("`ottla queue redrive {word}`, or `ottla queue discard {word} --all`"))
     } else {
         ("unfinished job", format!("add workers, or delete an unused queue; `ottla queue describe {word}`"))
     };

@@ -354,6 +354,15 @@ pub(super) fn transaction_hidden() -> Problem {
     )
 }
 
+pub(super) fn queue_paused(group: impl Display, group_word: impl Display) -> Problem {
+    Problem::new(
+        "QueuePaused",
+        Severity::Notice,
+        format!("queue {group} is paused"),
+        format!("`ottla queue resume {group_word}`"),
+    )
+}
+
 pub(super) fn queue_keeps_much(group: impl Display, topic: impl Display, remedy: impl Display) -> Problem {
     Problem::new(
         "QueueKeepsMuch",

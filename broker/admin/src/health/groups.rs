@@ -4,6 +4,7 @@ use super::{Findings, Problem, Subject, all_about, found};
 use crate::text::{count, shell_word};
 use ottla_client::{AwaitedMember, BrokerReport, GroupReport};
 use ottla_metadata::diagnostics::{Examples, quote};
+use ottla_types::share::REDRIVE_GROUP_SUFFIX;
 use std::collections::BTreeMap;
 
 const DEFAULT_MAX_LAG_SECONDS: u32 = 600;
@@ -49,9 +50,12 @@ impl Findings {
             self.add(failures.map(|(group, cause)| failing_dead_letters(*broker, group, cause)));
             self.add(report.blocked_queues.iter().map(|(group, cause)| blocked_queue(*broker, group, cause)));
         }
+        self.add(reports.values().flat_map(|report| &report.paused_queues).map(paused_queue));
         let mut stopped = Vec::new();
         for group in reports.values().flat_map(|report| &report.groups) {
             match limit.judge(group.lag_ms, group.members > 0) {
+                // Deleting such a group before the brokers have taken over its offsets would repeat finished jobs.
+                _ if group.members == 0 && group.group.ends_with(REDRIVE_GROUP_SUFFIX) => continue,
                 LagVerdict::Tolerated => continue,
                 LagVerdict::Notice => stopped.push(group),
                 LagVerdict::Problem => self.add([lagging(group)]),
@@ -92,6 +96,12 @@ fn blocked_queue(broker: i32, group: &str, cause: &str) -> Problem {
     found::queue_blocked(format!("broker {broker}"), quote(group), shell_word(group, "GROUP"))
         .detail(cause)
         .about(Subject::Group(group.to_owned()))
+}
+
+fn paused_queue((group, jobs): &(String, u64)) -> Problem {
+    found::queue_paused(quote(group), shell_word(group, "QUEUE"))
+        .detail(format!("it holds {}", count(*jobs as usize, "job")))
+        .about(Subject::Group(group.clone()))
 }
 
 fn lagging(group: &GroupReport) -> Problem {

@@ -202,7 +202,7 @@ impl Admin {
     }
 
     /// Rotates through the brokers, because the previous one may be cut off from the controller.
-    async fn connection_for_attempt(&self, attempt: usize) -> Result<Connection, ClientError> {
+    pub(super) async fn connection_for_attempt(&self, attempt: usize) -> Result<Connection, ClientError> {
         if attempt > 0
             && let Ok(ids) = self.client().broker_ids().await
             && let Some(id) = attempt.checked_rem(ids.len()).and_then(|at| ids.get(at))

@@ -3,7 +3,7 @@
 use super::Admin;
 use super::control::unexpected;
 use crate::ClientError;
-use crate::mirror::{Altered, Source};
+use crate::mirror::Altered;
 use ottla_protocol::cluster_admin::{AdminRequest, AdminResponse};
 use ottla_types::mirror::{MirrorAction, MirrorRequest, MirrorResponse, MirrorStatus, TopicOrigin};
 
@@ -37,12 +37,6 @@ impl Admin {
             AdminResponse::Mirror(MirrorResponse::Origins(origins)) => Ok(origins),
             other => Err(unexpected(what, &other)),
         }
-    }
-
-    /// True for a mirror topic that has not become writable.
-    pub(super) async fn is_mirror_copy(&self, topic: &str) -> Result<bool, ClientError> {
-        let origins = Source::from(self.clone()).origins().await?;
-        Ok(origins.iter().any(|origin| origin.name == topic && origin.stops.is_none()))
     }
 
     /// Returns once the change is stored. A promotion or a stop continues until its topics are `STOPPED`.

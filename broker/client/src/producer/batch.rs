@@ -247,7 +247,7 @@ fn build(queue: &mut Queue, options: &ProducerOptions, producer_id: Option<(i64,
     Some(Batch { bytes: builder.build(), records, first_sequence })
 }
 
-pub(crate) fn now_ms() -> i64 {
+pub(super) fn now_ms() -> i64 {
     let since = SystemTime::now().duration_since(UNIX_EPOCH).unwrap_or_default();
     i64::try_from(since.as_millis()).unwrap_or(i64::MAX)
 }

@@ -8,9 +8,6 @@
 mod batch;
 mod sender;
 
-pub(crate) use batch::now_ms;
-pub(crate) use sender::append;
-
 use crate::client::Client;
 use crate::error::ClientError;
 use crate::partitioner::{Sticky, by_key};

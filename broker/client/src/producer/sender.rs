@@ -30,7 +30,7 @@ pub(crate) struct LastAttempt {
 }
 
 /// Retries until the batch is acknowledged, fails permanently or times out.
-pub(crate) async fn append(
+async fn append(
     client: &Client,
     options: &ProducerOptions,
     to: &(String, i32),

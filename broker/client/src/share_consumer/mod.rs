@@ -55,6 +55,21 @@ pub struct AcquiredRecord {
     lock_duration: Duration,
 }
 
+impl AcquiredRecord {
+    #[must_use]
+    pub const fn lock_duration(&self) -> Duration {
+        self.lock_duration
+    }
+}
+
+/// What a worker says about a record that it releases or rejects. Only Ottla's brokers keep it.
+#[derive(Debug, Clone, Default, PartialEq, Eq)]
+pub struct Failure {
+    pub reason: String,
+    /// Replaces the group's backoff.
+    pub retry_after_ms: Option<i64>,
+}
+
 /// Reads topics as a queue. Dropping it without [`ShareConsumer::close`] counts as a failed delivery of the
 /// records that it holds.
 #[derive(Debug)]
@@ -99,6 +114,16 @@ impl ShareConsumer {
         records: &[AcquiredRecord],
         kind: AcknowledgeType,
     ) -> Result<(), ClientError> {
+        self.acknowledge_with(records, kind, &Failure::default()).await
+    }
+
+    /// Like [`Self::acknowledge`], for records that have failed.
+    pub async fn acknowledge_with(
+        &mut self,
+        records: &[AcquiredRecord],
+        kind: AcknowledgeType,
+        failure: &Failure,
+    ) -> Result<(), ClientError> {
         let mut sorted: Vec<_> = records.iter().map(|it| (it.broker, it.id, it.record.offset)).collect();
         sorted.sort_unstable();
         let mut by_broker: BTreeMap<i32, Acknowledgements> = BTreeMap::new();
@@ -106,7 +131,8 @@ impl ShareConsumer {
             by_broker.entry(broker).or_default().push(id, offset..=offset, kind as i8);
         }
         let mut result = Ok(());
-        for (broker, acknowledgements) in by_broker {
+        for (broker, mut acknowledgements) in by_broker {
+            acknowledgements.explain(failure);
             let acknowledged = match self.sessions.idle(broker) {
                 // The caller works on during a renewal, and the lock may well outlast the silence.
                 Some(session) if kind == AcknowledgeType::Renew => {

@@ -2,7 +2,7 @@
 
 use super::leaders::Leader;
 use super::membership::Member;
-use super::{AcknowledgeType, no_session};
+use super::{AcknowledgeType, Failure, no_session};
 use crate::admin::check_error;
 use crate::client::Client;
 use crate::connection::Connection;
@@ -13,6 +13,7 @@ use ottla_protocol::newer_messages::share_acknowledge_request::{
 use ottla_protocol::newer_messages::share_fetch_request::{FetchPartition, FetchTopic, ForgottenTopic};
 use ottla_protocol::newer_messages::{ShareAcknowledgeRequest, ShareFetchRequest, ShareFetchResponse};
 use ottla_protocol::{ApiKey, StrBytes};
+use ottla_types::jobs::{REASON_TAG, RETRY_AFTER_TAG};
 use ottla_types::{TopicId, TopicIdPartition};
 use std::collections::{BTreeMap, BTreeSet};
 use std::ops::RangeInclusive;
@@ -47,6 +48,14 @@ impl Acknowledgements {
                 acknowledge_types: vec![kind],
                 ..Default::default()
             }),
+        }
+    }
+
+    pub(super) fn explain(&mut self, failure: &Failure) {
+        let reason = (!failure.reason.is_empty()).then(|| (REASON_TAG, failure.reason.clone().into()));
+        let delay = failure.retry_after_ms.map(|ms| (RETRY_AFTER_TAG, ms.to_be_bytes().to_vec().into()));
+        for batch in self.0.values_mut().flatten() {
+            batch.unknown_tagged_fields.extend(reason.iter().chain(&delay).cloned());
         }
     }
 

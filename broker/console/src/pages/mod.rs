@@ -59,7 +59,7 @@ fn page(visit: &Visit) -> Handler<'_, Page> {
         ["groups"] => groups::list(visit).boxed_local(),
         ["groups", "show"] => groups::lag::page(visit).boxed_local(),
         ["groups", "members"] => groups::members(visit).boxed_local(),
-        ["groups", "dead-letters"] => groups::dead_letters::page(visit).boxed_local(),
+        ["groups", "jobs"] => groups::jobs::page(visit).boxed_local(),
         ["brokers"] => brokers::list(visit).boxed_local(),
         ["brokers", id] => brokers::page(visit, id).boxed_local(),
         ["balance"] => balance::page(visit).boxed_local(),
@@ -83,7 +83,7 @@ pub async fn change(visit: &Visit) -> Result<Done> {
 
 /// The page of a form and its change, of which the caller runs one.
 fn form(visit: &Visit) -> Result<(Handler<'_, Page>, Handler<'_, Done>)> {
-    use groups::{dead_letters, delivery, reset};
+    use groups::{delivery, job_changes, reset};
     use topics::{lifecycle, settings};
     macro_rules! both {
         ($page:path, $change:path $(, $topic:ident)?) => {
@@ -103,7 +103,11 @@ fn form(visit: &Visit) -> Result<(Handler<'_, Page>, Handler<'_, Done>)> {
         ["groups", "pause"] => both!(delivery::pause_form, delivery::pause),
         ["groups", "limit"] => both!(delivery::limit_form, delivery::limit),
         ["groups", "filter"] => both!(delivery::filter_form, delivery::filter),
-        ["groups", "redrive"] => both!(dead_letters::redrive_form, dead_letters::redrive),
+        ["groups", change @ "retry"] => both!(job_changes::change_form, job_changes::change, change),
+        ["groups", change @ "discard"] => both!(job_changes::change_form, job_changes::change, change),
+        ["groups", change @ "run"] => both!(job_changes::change_form, job_changes::change, change),
+        ["groups", change @ "cancel"] => both!(job_changes::change_form, job_changes::change, change),
+        ["groups", change @ "purge"] => both!(job_changes::change_form, job_changes::change, change),
         ["balance", "approve"] => both!(balance::page, balance::approve),
         ["transactions", "terminate"] => both!(transactions::terminate_form, transactions::terminate),
         ["transactions", "abort"] => both!(transactions::abort_form, transactions::abort),

@@ -31,8 +31,8 @@ fn operation_of(path: &str) -> Option<(Scope, Operation)> {
         ["topics", _, "grow"] => (Scope::Topic, Operation::Alter),
         ["topics", _, "setting"] => (Scope::Topic, Operation::AlterConfigs),
         ["topics", _, "delete" | "empty"] => (Scope::Topic, Operation::Delete),
-        ["groups", "reset"] => (Scope::Group, Operation::Read),
-        ["groups", "delete"] => (Scope::Group, Operation::Delete),
+        ["groups", "reset" | "retry" | "run"] => (Scope::Group, Operation::Read),
+        ["groups", "delete" | "discard" | "cancel" | "purge"] => (Scope::Group, Operation::Delete),
         ["groups", "pause" | "limit" | "filter"] => (Scope::Group, Operation::AlterConfigs),
         ["access", "password" | "delete"] | ["access", "acls", _] | ["balance", "approve"] => {
             (Scope::Cluster, Operation::Alter)
@@ -50,13 +50,12 @@ fn in_words(path: &str) -> Option<String> {
         ["topics", _] | ["topics", _, "traffic" | "partitions"] => "Describe on the topic",
         ["topics", _, "record" | "resend" | "download" | "export"] => "Read on the topic",
         ["groups", "show" | "members"] => "Describe on the group and on its topics",
-        ["groups", "dead-letters"] => "Describe and DescribeConfigs on the group, and Describe on its topics",
-        ["groups", "reset"] => "Read on the group and on its topics",
+        ["groups", "jobs"] => "Describe on the group, and Read on its topics and on its dead-letter topic",
+        ["groups", "reset" | "run"] => "Read on the group and on its topics",
         ["groups", "filter"] => "AlterConfigs on the group and, for a declared queue, Read on its topics",
-        ["groups", "redrive"] => {
-            "DescribeConfigs on the group, Read on GROUP.redrive and on the dead-letter topic, and Read, Write and \
-             DescribeConfigs on the original topics"
-        }
+        ["groups", "retry"] => "Read on the group and on its dead-letter topic",
+        ["groups", "discard"] => "Delete on the group, and Read on its dead-letter topic",
+        ["groups", "cancel" | "purge"] => "Delete on the group, and Read on its topics",
         ["transactions", "abort"] => {
             "Alter on the cluster, Read on the topic, and Describe on __transaction_state and \
              on all transactional ids"

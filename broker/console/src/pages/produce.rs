@@ -16,6 +16,7 @@ use ottla_admin::partitioner::{Doubt, KeySource, Partitioner};
 use ottla_client::{OutgoingRecord, Producer, ProducerOptions};
 use ottla_decode::Side;
 use ottla_schemas::Reading;
+use ottla_types::share::DEAD_LETTER_HEADER_PREFIX;
 
 pub async fn produce_form(visit: &Visit, topic: &str) -> Result<Page> {
     describe_topic(visit.admin(), topic).await?;
@@ -95,8 +96,17 @@ async fn original(visit: &Visit, topic: &str) -> Result<(Stored, Reading)> {
     }
 }
 
+/// A copy of a letter would be one more dead job, and no worker would get it.
+fn refuse_dead_letter(stored: &Stored) -> Result<()> {
+    let is_letter =
+        stored.headers.iter().any(|(name, _)| name.strip_prefix(DEAD_LETTER_HEADER_PREFIX) == Some("group"));
+    let advice = "This is a dead letter. To run its job again, retry it on the Jobs tab of its queue.";
+    if is_letter { Err(Error::conflict(advice)) } else { Ok(()) }
+}
+
 pub async fn resend_form(visit: &Visit, topic: &str) -> Result<Page> {
     let (stored, reading) = original(visit, topic).await?;
+    refuse_dead_letter(&stored)?;
     let Stored { partition, offset, label, .. } = stored;
     let fields = html! {
         p {
@@ -121,7 +131,9 @@ pub async fn resend_form(visit: &Visit, topic: &str) -> Result<Page> {
 }
 
 pub async fn resend(visit: &Visit, topic: &str) -> Result<Done> {
-    let (Stored { partition, key, value, headers, .. }, _) = original(visit, topic).await?;
+    let (stored, _) = original(visit, topic).await?;
+    refuse_dead_letter(&stored)?;
+    let Stored { partition, key, value, headers, .. } = stored;
     let destination = visit.params.optional("to")?.unwrap_or_else(|| topic.to_owned());
     let partition = (destination == topic).then_some(partition);
     send(visit, OutgoingRecord { topic: destination, partition, key, value, headers, timestamp: None }).await

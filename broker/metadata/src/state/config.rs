@@ -9,6 +9,7 @@ use super::replica_defaults::{DEFAULT_MIN_ISR, DEFAULT_REPLICATION_FACTOR};
 use super::resource::ConfigResource;
 use ottla_types::BrokerId;
 use ottla_types::settings::{self, BrokerKey, TopicKey, Value, group, topic};
+use ottla_types::share;
 use std::collections::BTreeMap;
 
 /// The key of the setting that leaders and the controller must agree on (KIP-966). Its value is always taken
@@ -91,7 +92,8 @@ impl Image {
         broker: BrokerId,
         file: &StaticSettings,
     ) -> Vec<ConfigSynonym> {
-        let own = self.config(&ConfigResource::group(group_id)).and_then(|settings| settings.get(key));
+        let settings = self.config(&ConfigResource::group(group_id));
+        let own = settings.and_then(|settings| settings.get(key));
         let mut synonyms: Vec<_> =
             own.map(|value| synonym(key, value, ConfigSource::Group)).into_iter().collect();
         match group::synonym(key) {
@@ -100,6 +102,13 @@ impl Image {
                 let default = group::lookup(key).and_then(|setting| setting.default);
                 synonyms.extend(default.map(|value| synonym(key, value, ConfigSource::Default)));
             }
+        }
+        if key == share::DELIVERY_LIMIT
+            && let Some(topics) = settings.and_then(|settings| settings.get(share::TOPICS))
+            && share::topic_names(topics).next().is_some()
+            && let Some(default) = synonyms.last_mut()
+        {
+            share::QUEUE_DELIVERY_LIMIT.clone_into(&mut default.value);
         }
         synonyms
     }

@@ -26,7 +26,10 @@ pub const TRANSACTION_VERSION_MAX: i32 = 2;
 /// The version of the records, settings and calls of share groups.
 pub const SHARE_VERSION: &str = "share.version";
 pub const SHARE_VERSION_MIN: i32 = 3;
-pub const SHARE_VERSION_MAX: i32 = 3;
+pub const SHARE_VERSION_MAX: i32 = 4;
+
+/// The first level of [`SHARE_VERSION`] at which the brokers store what has become of single jobs.
+pub const MANAGED_JOBS: i32 = 4;
 
 /// What a user does about a cluster that is [below the lowest levels](outdated).
 pub const UPGRADE_REMEDY: &str = "Raise the levels while all brokers run 0.5.0, or stop all brokers before you start \

@@ -1,14 +1,16 @@
-//! Copies the start offsets of a share group that this broker coordinates.
+//! Copies the start offsets of a share group that this broker coordinates, in its jobs and in its dead letters.
 
 use super::Mirrors;
 use super::link::Link;
 use futures::future::try_join_all;
 use ottla_client::mirror::SourceOffsets;
 use ottla_client::{CommittedOffset, Isolation, OffsetSpec};
+use ottla_coordinator::StateTopic;
 use ottla_groups_core::coordinator::CopiedOffsets;
 use ottla_groups_core::share::Group;
 use ottla_mirror_core::{awaits_source, follows_source};
 use ottla_queues_core::ShareKey;
+use ottla_types::share::LetterStarts;
 use ottla_types::{ApiError, ErrorCode, TopicIdPartition, TopicPartition};
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
@@ -79,7 +81,7 @@ impl Link {
                 Some(log_start) if log_start <= before => {}
                 Some(_) => _ = starts.remove(&id),
                 // The next round asks again.
-                None => _ = starts.insert(id, (before, String::new())),
+                None => _ = starts.entry(id).and_modify(|(offset, _)| *offset = before),
             }
         }
     }
@@ -108,18 +110,24 @@ impl Link {
         let mut stored = BTreeMap::new();
         for some in initialized.chunks(CONCURRENT_CALLS) {
             let reads: Vec<_> =
-                some.iter().map(|&id| queues.stored_position(ShareKey { group: group.into(), id })).collect();
+                some.iter().map(|&id| queues.stored_position(ShareKey::of_jobs(group, id))).collect();
             let positions = try_join_all(reads).await?;
             stored.extend(some.iter().copied().zip(positions));
         }
         let image = self.broker.metadata.image();
         let mut changes = BTreeMap::new();
         let mut blocked = Vec::new();
-        for (id, &(offset, _)) in source {
+        for (id, &(offset, ref metadata)) in source {
             let previous = previous.and_then(|offsets| offsets.get(id)).map(|(offset, _)| *offset);
             let local = stored.get(id).copied().flatten();
             let Some(mirrored) = image.mirrored(*id) else { continue };
-            if found.members.is_empty() && follows_source(&mirrored, local, offset, previous) {
+            if metadata == LetterStarts::MARK {
+                let key = ShareKey::of_letters(group, *id);
+                StateTopic::SHARES.create_if_missing(&self.broker.metadata).await;
+                if follows_source(&mirrored, queues.stored_position(key.clone()).await?, offset, previous) {
+                    queues.reset_letters(&key, offset).await?;
+                }
+            } else if found.members.is_empty() && follows_source(&mirrored, local, offset, previous) {
                 changes.insert(*id, offset);
             } else if awaits_source(&mirrored, local, offset) {
                 blocked.push(*id);

@@ -25,6 +25,8 @@ pub enum Lane {
     DeadLetters,
     Mirrors,
     ShareDispatch,
+    Jobs,
+    ReturnedJobs,
 }
 
 #[derive(Debug)]
@@ -35,7 +37,7 @@ pub struct Plane {
     pub connector: Arc<Connector>,
     pub(super) links: Mutex<BTreeMap<(Lane, BrokerId), Link>>,
     /// Indexed by [`Lane`], and shared by all peers.
-    pub(super) in_flight: [Semaphore; 10],
+    pub(super) in_flight: [Semaphore; 12],
 }
 
 impl Plane {

@@ -18,6 +18,7 @@ pub use report::{
 
 use bytes::Bytes;
 use ottla_types::balance;
+use ottla_types::jobs::{JobsPage, JobsRequest};
 use ottla_types::mirror::{MirrorRequest, MirrorResponse};
 use ottla_types::move_plan::{MovePlanAction, MovePlanStatus, NewMovePlan};
 use ottla_types::tier::{TierRequest, TierResponse};
@@ -85,6 +86,8 @@ pub enum AdminRequest {
     Balance(balance::Query),
     /// Submits the moves of a proposal as a move plan.
     ApproveProposal(balance::Approval),
+    /// Lists or changes single jobs of a queue.
+    Jobs(Box<JobsRequest>),
     /// Describes or changes mirrors.
     Mirror(MirrorRequest),
     /// Describes tiered storage, or restores the cluster from it.
@@ -141,6 +144,7 @@ pub enum AdminResponse {
     #[serde(skip)]
     Backup(Bytes),
     Disconnected(Disconnected),
+    Jobs(Box<JobsPage>),
     Mirror(MirrorResponse),
     Tier(TierResponse),
     Balance(Box<balance::Answer>),

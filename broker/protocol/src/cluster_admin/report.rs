@@ -69,6 +69,9 @@ pub struct BrokerReport {
     pub dead_letter_failures: Vec<(String, String)>,
     /// The share groups that one of its limits keeps from delivering records, each with a cause, up to a limit.
     pub blocked_queues: Vec<(String, String)>,
+    /// The paused share groups that it coordinates, each with its waiting jobs, up to a limit. Empty ones are left out.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    pub paused_queues: Vec<(String, u64)>,
     /// The declared queues that keep much of its disks, up to a limit.
     pub large_backlogs: Vec<QueueBacklog>,
     /// The brokers to whose inter-broker listener it fails to connect.

@@ -2,17 +2,21 @@
 
 use super::log::RecordInfo;
 use super::{Filter, Selector};
-use ottla_metadata::{ConfigResource, ConfigResourceKind, Image, StaticSettings};
+use ottla_metadata::{ConfigResource, ConfigResourceKind, ConfigSource, Image, StaticSettings, feature};
 use ottla_types::settings::group;
 use ottla_types::share::{
-    DEAD_LETTER_COPY, DEAD_LETTER_TOPIC, FILTER, GROUP_HEADER_ENABLE, JOB_RULES, KEY_ORDER, PAUSED, TOPICS,
-    topic_names,
+    BACKOFF, DEAD_LETTER_COPY, DEAD_LETTER_TOPIC, DELIVERY_LIMIT, FILTER, GROUP_HEADER_ENABLE, JOB_RULES,
+    KEY_ORDER, LOCK_DURATION, MAX_BACKOFF, PAUSED, TOPICS, topic_names,
 };
 use ottla_types::{BrokerId, TimestampMs, topic_key};
 use std::sync::Arc;
 
 /// A retry's time is rounded up to this fraction of its delay, so that neighbouring records share one range.
 const BACKOFF_STEPS: i64 = 32;
+/// The bounds of [`Config::max_ranges`]. A coordinator of 0.5.0 expects the lower one.
+const RANGES: (usize, usize) = (16_384, 200_000);
+/// The state of a share-partition must fit into one request, in which a range and its note take up to this size.
+const SENT_RANGE_BYTES: usize = 256;
 
 /// The value of `share.auto.offset.reset`.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -73,12 +77,22 @@ pub struct Config {
     pub is_ordered: bool,
     /// The group's settings name the topic, which only a principal that may read it can do.
     pub is_declared: bool,
+    /// The cluster's `share.version` lets the state have notes and details.
+    pub has_notes: bool,
+    /// No new records are taken at this many unfinished ranges, and no further keys at this many runs of a key.
+    pub max_ranges: usize,
 }
 
 /// The topics to which a group subscribes through its settings.
 pub fn declared_topics<'a>(image: &'a Image, group_id: &str) -> impl Iterator<Item = &'a str> + use<'a> {
     let list = image.config(&ConfigResource::group(group_id)).and_then(|own| own.get(TOPICS));
     topic_names(list.map_or("", String::as_str))
+}
+
+#[must_use]
+pub fn is_paused(image: &Image, group_id: &str) -> bool {
+    let own = image.config(&ConfigResource::group(group_id)).and_then(|own| own.get(PAUSED));
+    own.is_some_and(|value| value.trim().eq_ignore_ascii_case("true"))
 }
 
 /// The groups that have their own value of a setting.
@@ -90,20 +104,20 @@ pub fn groups_with<'a>(image: &'a Image, key: &'a str) -> impl Iterator<Item = &
         .map(|(resource, _)| resource.name.as_str())
 }
 
-/// The group's own value, else that of the brokers, else the default. An own number is clamped to the brokers'
-/// bounds, which may have changed since it was validated.
+/// The group's own value, else that of the brokers, else the default. A number that the brokers have not set is
+/// clamped to their bounds, which may have changed since it was validated.
 #[must_use]
 pub fn group_value(image: &Image, file: &StaticSettings, group_id: &str, key: &str) -> String {
     debug_assert!(group::lookup(key).is_some(), "no group setting has the key {key}");
-    let of_brokers =
-        |key: Option<&str>| Some(image.broker_value(key?, BrokerId::NONE, file)?.trim().to_owned());
-    let Some(own) = image.config(&ConfigResource::group(group_id)).and_then(|own| own.get(key)) else {
-        let default = || group::lookup(key)?.default.map(str::to_owned);
-        return of_brokers(group::synonym(key)).or_else(default).unwrap_or_default();
+    let Some(found) = image.group_setting(group_id, key, BrokerId::NONE, file).into_iter().next() else {
+        return String::new();
     };
-    match (own.trim().parse::<i64>(), group::bounds(key).map(|bound| of_brokers(bound)?.parse().ok())) {
-        (Ok(number), [Some(min), Some(max)]) => number.min(max).max(min).to_string(),
-        _ => own.trim().to_owned(),
+    let bound = |key: Option<&str>| image.broker_value(key?, BrokerId::NONE, file)?.trim().parse().ok();
+    match (found.source, found.value.trim().parse::<i64>(), group::bounds(key).map(bound)) {
+        (ConfigSource::Group | ConfigSource::Default, Ok(number), [Some(min), Some(max)]) => {
+            number.min(max).max(min).to_string()
+        }
+        _ => found.value.trim().to_owned(),
     }
 }
 
@@ -118,11 +132,16 @@ impl Config {
         let reads_group_headers: bool =
             image.topic_config(topic, topic_key!(GROUP_HEADER_ENABLE), BrokerId::NONE, file);
         let filter = Filter::parse(&text(FILTER));
+        let is_rival =
+            |other: &&str| *other != group_id && declared_topics(image, other).any(|name| name == topic);
+        let rivals = groups_with(image, TOPICS).take_while(|_| reads_group_headers).filter(is_rival);
         Self {
+            has_notes: image.feature(feature::SHARE_VERSION) >= feature::MANAGED_JOBS,
+            max_ranges: RANGES.0,
             // A filter that this build cannot read must neither deliver nor skip the wrong records.
-            is_paused: flag(PAUSED) || filter.is_err(),
+            is_paused: is_paused(image, group_id) || filter.is_err(),
             selector: Arc::new(Selector {
-                group: reads_group_headers.then(|| group_id.to_owned()),
+                other_queues: rivals.map(|name| name.as_bytes().to_vec()).collect(),
                 filter: filter.unwrap_or_default(),
             }),
             has_job_rules: flag(JOB_RULES),
@@ -130,12 +149,12 @@ impl Config {
             is_declared: declared_topics(image, group_id).any(|name| name == topic),
             offset_reset: OffsetReset::parse(&text("share.auto.offset.reset")).unwrap_or(OffsetReset::Latest),
             is_read_committed: text("share.isolation.level").eq_ignore_ascii_case("read_committed"),
-            lock_duration_ms: number("share.record.lock.duration.ms") as i32,
+            lock_duration_ms: number(LOCK_DURATION) as i32,
             may_renew: flag("share.renew.acknowledge.enable"),
-            delivery_limit: number("share.delivery.count.limit") as i16,
+            delivery_limit: number(DELIVERY_LIMIT) as i16,
             max_locks: number("share.partition.max.record.locks"),
-            backoff_ms: number("ottla.share.retry.backoff.ms"),
-            max_backoff_ms: number("ottla.share.retry.backoff.max.ms"),
+            backoff_ms: number(BACKOFF),
+            max_backoff_ms: number(MAX_BACKOFF),
             ttl_ms: Some(number("ottla.share.record.ttl.ms")).filter(|ms| *ms > 0),
             // A group that consumes its own dead letters would otherwise write them forever.
             dead_letter_topic: Some(text(DEAD_LETTER_TOPIC)).filter(|name| !name.is_empty() && name != topic),
@@ -149,6 +168,13 @@ impl Config {
                 file,
             ),
         }
+    }
+
+    /// Allows as many ranges as fit into a request of this size.
+    #[must_use]
+    pub fn for_requests_of(self, max_bytes: usize) -> Self {
+        let ranges = if self.has_notes { max_bytes / SENT_RANGE_BYTES } else { 0 };
+        Self { max_ranges: ranges.clamp(RANGES.0, RANGES.1), ..self }
     }
 
     pub(super) const fn has_expiry(&self) -> bool {

@@ -6,6 +6,7 @@ use ottla_metadata::{Image, StaticSettings};
 use ottla_records::{BatchError, BuilderOptions, Compression, RecordBatchBuilder, RecordRef};
 use ottla_types::share::{
     ACCEPTS_DEAD_LETTERS, DEAD_LETTER_HEADER_PREFIX as PREFIX, RANGE_COUNT_HEADER, RANGE_LAST_OFFSET_HEADER,
+    REASON_HEADER,
 };
 use ottla_types::{BrokerId, Offset, TimestampMs, broker_key, topic_key};
 use std::ops::Range;
@@ -87,11 +88,11 @@ impl Outbox {
         'all: for mut rest in partition.dead_letters() {
             let copies = partition.config().copies_dead_letters && (may_read || rest.cause != Cause::Expired);
             while !rest.offsets.is_empty() {
-                let (end, batch) = match copies.then(|| log.batch_at(rest.offsets.start)) {
+                let (end, batch) = match copies.then(|| partition.look_up(log, rest.offsets.start)) {
                     None => (Offset::MAX, None),
-                    Some(Lookup::Deleted { end } | Lookup::Gap { end }) => (end, None),
-                    Some(Lookup::Batch(batch)) => (batch.offsets().end, Some(batch)),
-                    Some(Lookup::Pending | Lookup::Failed) => break 'all,
+                    Some(Ok((Lookup::Batch(batch), end))) => (end, Some(batch)),
+                    Some(Ok((_, end))) => (end, None),
+                    Some(Err(_)) => break 'all,
                 };
                 let codec = batch.as_ref().map(|batch| batch.batch.header.compression());
                 if codec.is_some_and(|codec| *outbox.compression.get_or_insert(codec) != codec) {
@@ -100,7 +101,7 @@ impl Outbox {
                 let offsets = rest.offsets.start..rest.offsets.end.min(end).min(rest.offsets.start + room);
                 (room, rest.offsets.start) = (room - (offsets.end - offsets.start), offsets.end);
                 bytes += batch.as_ref().map_or(0, |batch| batch.memory_bytes());
-                outbox.records.push((DeadLetters { offsets, ..rest }, batch));
+                outbox.records.push((DeadLetters { offsets, ..rest.clone() }, batch));
                 if room == 0 || bytes >= BATCH_BYTES {
                     break 'all;
                 }
@@ -123,10 +124,8 @@ impl Outbox {
             bytes += append(&mut builder, source.now, &context, None)?;
         }
         for (range, batch) in self.records {
-            let base_offset = batch.as_ref().map_or(0, |batch| batch.offsets().start);
-            let records = batch.and_then(|batch| batch.records());
-            let all = records.iter().flat_map(|it| it.refs()).map_while(Result::ok);
-            let located = all.map(|record| (base_offset + i64::from(record.offset_delta), record));
+            let records = batch.and_then(|batch| Some((batch.records()?, batch)));
+            let located = records.iter().flat_map(|(records, batch)| batch.located(records));
             let (mut records, mut next) =
                 (located.skip_while(|it| it.0 < range.offsets.start).peekable(), range.offsets.start);
             while next < range.offsets.end && bytes < BATCH_BYTES.min(source.max_record_bytes).max(1) {
@@ -134,12 +133,9 @@ impl Outbox {
                 letters.oversized += usize::from(
                     record.take_if(|record| !fits(record, compression, source.max_record_bytes)).is_some(),
                 );
-                bytes += append(
-                    &mut builder,
-                    source.now,
-                    &context(source, next, range.delivery_count, range.cause),
-                    record,
-                )?;
+                let mut context = context(source, next, range.delivery_count, range.cause);
+                context.extend(range.reason.iter().map(|reason| (REASON_HEADER, reason.to_string())));
+                bytes += append(&mut builder, source.now, &context, record)?;
                 next += 1;
             }
             letters.offsets.push(range.offsets.start..next);

@@ -77,6 +77,11 @@ impl Grant {
         out
     }
 
+    /// A client may get the whole of a batch, so a returned job must not be in the same response as its neighbours.
+    pub(super) fn can_take(&self, batch: &LogBatch) -> bool {
+        self.batches.last().is_none_or(|(last, _)| last.is_returned == batch.is_returned)
+    }
+
     pub(super) fn has(&self, batch: &LogBatch) -> bool {
         self.batches.last().is_some_and(|(last, _)| last.offsets() == batch.offsets())
     }

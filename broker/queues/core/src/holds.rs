@@ -20,7 +20,7 @@ const FORMER_DEFAULT_BYTES: u64 = GIB;
 pub enum Hold {
     /// The queue's start offset ends the need.
     Jobs(Arc<str>),
-    /// The progress of the queue's redrives ends the need.
+    /// The start offset of the queue's [`super::DeadJobs`] ends the need.
     Letters(Arc<str>),
 }
 

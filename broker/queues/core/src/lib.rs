@@ -2,14 +2,17 @@
 //!
 //! A *share-partition* is one pair of group and partition. The partition's leader runs its [`SharePartition`], and
 //! writes every change to the [`Shard`] of the share coordinator that stores it. The rules that span a group's
-//! partitions are in [`dispatch`].
+//! partitions are in [`dispatch`]. The leader of a dead-letter partition runs the group's [`DeadJobs`] in it.
 
 mod config;
+mod dead_jobs;
 pub mod dead_letter;
 pub mod dispatch;
 mod grant;
 mod holder;
 pub mod holds;
+mod letter;
+mod listing;
 mod log;
 mod memory;
 mod partition;
@@ -20,9 +23,12 @@ mod stored;
 #[cfg(test)]
 mod tests;
 
-pub use config::{Config, OffsetReset, declared_topics, group_value, groups_with};
+pub use config::{Config, OffsetReset, declared_topics, group_value, groups_with, is_paused};
+pub use dead_jobs::{Candidates, DeadJobs, Vacancy};
 pub use grant::{Acquired, Decompressed, Grant, Need};
 pub use holder::Holder;
+pub use letter::job_of_letter;
+pub use listing::Scan;
 pub use log::{Log, LogBatch, Lookup};
 pub use memory::{Account, Charge, MemoryQuota};
 pub use partition::{
@@ -32,5 +38,6 @@ pub use record::Record;
 pub use selector::{Filter, FilterError, Selector};
 pub use shard::{Operation, Response, Shard};
 pub use stored::{
-    Cause, Origin, RecordState, Removed, SchedulePosition, ShareKey, Snapshot, Update, Version,
+    Backlog, Cause, Details, Kind, LetterRef, Note, Origin, Receipt, RecordState, Removed, ReturnedJob,
+    SchedulePosition, ShareKey, Snapshot, Transfer, Update, Version,
 };

@@ -1,7 +1,7 @@
 //! The view that a share-partition has of its log.
 
-use super::Selector;
-use ottla_records::{RecordBatch, RecordIter, delivery};
+use super::{LetterRef, Selector};
+use ottla_records::{RecordBatch, RecordIter, RecordRef, delivery};
 use ottla_types::{Offset, TimestampMs};
 use std::hash::{BuildHasher, BuildHasherDefault, DefaultHasher};
 use std::ops::Range;
@@ -10,6 +10,10 @@ use std::sync::{Arc, OnceLock};
 pub trait Log {
     /// Looks up the records that the group's isolation level may read.
     fn batch_at(&mut self, offset: Offset) -> Lookup;
+
+    /// Looks up the copy in the letter of a returned job, as a batch of only that job. Returns `None` if there is
+    /// no such copy.
+    fn copy_of(&mut self, offset: Offset, letter: LetterRef) -> Option<Lookup>;
 }
 
 #[derive(Debug, Clone)]
@@ -46,17 +50,31 @@ impl<'a, L> Metered<'a, L> {
     }
 }
 
-impl<L: Log> Log for Metered<'_, L> {
-    fn batch_at(&mut self, offset: Offset) -> Lookup {
-        let lookup = self.log.batch_at(offset);
-        if let Lookup::Batch(batch) = &lookup
+impl<L> Metered<'_, L> {
+    fn add(&mut self, lookup: &Lookup) {
+        if let Lookup::Batch(batch) = lookup
             && batch.offsets() != self.last
         {
             self.last = batch.offsets();
             self.bytes += batch.memory_bytes();
         }
+    }
+}
+
+impl<L: Log> Log for Metered<'_, L> {
+    fn batch_at(&mut self, offset: Offset) -> Lookup {
+        let lookup = self.log.batch_at(offset);
+        self.add(&lookup);
         lookup
     }
+
+    fn copy_of(&mut self, offset: Offset, letter: LetterRef) -> Option<Lookup> {
+        self.log.copy_of(offset, letter).inspect(|lookup| self.add(lookup))
+    }
+}
+
+pub(super) fn key_hash(record: &RecordRef<'_>) -> Option<u64> {
+    record.key.map(|key| BuildHasherDefault::<DefaultHasher>::new().hash_one(key))
 }
 
 #[derive(Debug, Clone, Copy)]
@@ -75,8 +93,10 @@ pub struct LogBatch {
     pub batch: RecordBatch,
     /// False for a marker, for the empty batch that stands for one, and for a batch that is aborted for this group.
     pub(super) may_have_had_jobs: bool,
+    /// The batch is not in the log, and has one job that has returned from the dead.
+    pub(super) is_returned: bool,
     selector: Arc<Selector>,
-    max_decompressed_bytes: usize,
+    pub(super) max_decompressed_bytes: usize,
     infos: OnceLock<Option<Vec<RecordInfo>>>,
 }
 
@@ -90,7 +110,28 @@ impl LogBatch {
     ) -> Arc<Self> {
         let is_placeholder = batch.header.record_count <= 0 && batch.header.producer_id < 0;
         let may_have_had_jobs = !is_aborted && !batch.header.is_control() && !is_placeholder;
-        Arc::new(Self { batch, may_have_had_jobs, selector, max_decompressed_bytes, infos: OnceLock::new() })
+        let infos = OnceLock::new();
+        Arc::new(Self {
+            batch,
+            may_have_had_jobs,
+            is_returned: false,
+            selector,
+            max_decompressed_bytes,
+            infos,
+        })
+    }
+
+    /// Takes a result of [`super::job_of_letter`]. Somebody has asked for this job, so no filter applies.
+    #[must_use]
+    pub fn of_returned(batch: RecordBatch, max_decompressed_bytes: usize) -> Arc<Self> {
+        Arc::new(Self {
+            batch,
+            may_have_had_jobs: true,
+            is_returned: true,
+            selector: Arc::default(),
+            max_decompressed_bytes,
+            infos: OnceLock::new(),
+        })
     }
 
     #[must_use]
@@ -127,6 +168,18 @@ impl LogBatch {
         self.batch.records(self.max_decompressed_bytes).ok()
     }
 
+    /// The records of a result of [`Self::records`], with their offsets.
+    pub(super) fn located<'a>(
+        &self,
+        records: &'a RecordIter,
+    ) -> impl Iterator<Item = (Offset, RecordRef<'a>)> + use<'a> {
+        let base_offset = self.batch.header.base_offset;
+        records
+            .refs()
+            .map_while(Result::ok)
+            .map(move |record| (base_offset + i64::from(record.offset_delta), record))
+    }
+
     fn parse(&self) -> Option<Vec<RecordInfo>> {
         let (header, records) = (&self.batch.header, self.records()?);
         let times = records.refs().map(|record| {
@@ -135,7 +188,7 @@ impl LogBatch {
                 offset: header.base_offset + i64::from(record.offset_delta),
                 timestamp: record.timestamp(header),
                 deliver_at: delivery::deliver_at(&record, record.timestamp(header)).unwrap_or(None),
-                key_hash: record.key.map(|key| BuildHasherDefault::<DefaultHasher>::new().hash_one(key)),
+                key_hash: key_hash(&record),
                 is_selected: self.selector.selects(&record),
                 is_letter_of_expiry: super::dead_letter::is_letter_of_expiry(&record),
                 ttl_ms: delivery::milliseconds(&record, delivery::TTL).unwrap_or(None),

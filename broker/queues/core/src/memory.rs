@@ -12,6 +12,8 @@ use std::sync::{Arc, Mutex, PoisonError, Weak};
 
 /// The estimated memory of a range of offsets in a map.
 pub(super) const RANGE_BYTES: usize = 64;
+/// The same for a note, without its reason.
+pub(super) const NOTE_BYTES: usize = 128;
 /// A group takes no new records once it uses this percentage of the free memory.
 pub(super) const GROWTH_PERCENT: usize = 200;
 /// A group that uses less than this fraction of the guaranteed minimum is small.

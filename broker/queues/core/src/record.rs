@@ -4,15 +4,19 @@
 //! last snapshot and all updates after it.
 
 use super::stored::{
-    Cause, Origin, RecordState, Removed, SchedulePosition, ShareKey, Snapshot, Update, Version,
+    Cause, Kind, Origin, RecordState, Removed, SchedulePosition, ShareKey, Snapshot, Update, Version,
 };
 use ottla_coordinator_core::EncodedRecord;
 use ottla_coordinator_core::codec::{Reader, RecordError, Writer};
 use ottla_types::{LeaderEpoch, Offset, TimestampMs, TopicId, TopicIdPartition};
+use serde::Serialize;
+use serde::de::DeserializeOwned;
 use std::ops::Range;
 
 const SNAPSHOT: i16 = 0;
 const UPDATE: i16 = 1;
+/// The keys of [`Kind::Letters`] have this added to their type.
+const OF_LETTERS: i16 = 1_000;
 
 const AVAILABLE: i8 = 0;
 const ACKNOWLEDGED: i8 = 2;
@@ -29,6 +33,10 @@ const SCHEDULE_TAG: u32 = 102;
 /// 0.4.0 ignores these two tags, and that of the interruptions.
 const ORIGIN_TAG: u32 = 103;
 const REMOVED_TAG: u32 = 104;
+/// These need `share.version` 4. The last two are JSON.
+const FILTERED_TAG: u32 = 105;
+const NOTES_TAG: u32 = 106;
+const DETAILS_TAG: u32 = 107;
 
 /// One record; a value of `None` is a tombstone.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -44,7 +52,9 @@ impl Record {
             Self::Snapshot(key, value) => (key, None, value.as_ref().map(|it| (&it.state, Some(it.version)))),
             Self::Update(key, slot, value) => (key, Some(*slot), value.as_ref().map(|it| (it, None))),
         };
-        let mut writer = Writer::new(slot.map_or(SNAPSHOT, |_| UPDATE), false, key.group.len() + 24);
+        let key_type =
+            slot.map_or(SNAPSHOT, |_| UPDATE) + if key.kind == Kind::Letters { OF_LETTERS } else { 0 };
+        let mut writer = Writer::new(key_type, false, key.group.len() + 24);
         writer.str(&key.group);
         writer.uuid(key.id.topic_id.0);
         writer.i32(key.id.partition);
@@ -59,10 +69,17 @@ impl Record {
             topic_id: TopicId(reader.uuid("topic id")?),
             partition: reader.i32("partition")?,
         };
+        let (kind, key_type) = if key_type >= OF_LETTERS {
+            (Kind::Letters, key_type - OF_LETTERS)
+        } else {
+            (Kind::Jobs, key_type)
+        };
         let value = value.map(|value| read_value(value, key_type == SNAPSHOT)).transpose()?;
         match key_type {
-            SNAPSHOT => Ok(Self::Snapshot(ShareKey { group, id }, value)),
-            UPDATE => Ok(Self::Update(ShareKey { group, id }, reader.i16("slot")?, value.map(|it| it.state))),
+            SNAPSHOT => Ok(Self::Snapshot(ShareKey { group, id, kind }, value)),
+            UPDATE => {
+                Ok(Self::Update(ShareKey { group, id, kind }, reader.i16("slot")?, value.map(|it| it.state)))
+            }
             other => Err(RecordError::Value { field: "key type", value: other.into() }),
         }
     }
@@ -92,15 +109,32 @@ fn write_value(state: &Update, version: Option<Version>, now: TimestampMs) -> Wr
             .flat_map(i64::to_be_bytes)
             .collect::<Vec<u8>>()
     });
+    let filtered = (state.filtered != 0).then(|| state.filtered.to_be_bytes());
+    let notes = (!state.notes.is_empty()).then(|| to_json(&state.notes));
+    let details = state.details.as_ref().map(to_json);
     let tags = [
         number.as_ref().map(|bytes| (VERSION_TAG, &bytes[..])),
         dead.as_ref().map(|bytes| (DEAD_TAG, &bytes[..])),
         schedule.as_ref().map(|fields| (SCHEDULE_TAG, fields.as_flattened())),
         origin.as_ref().map(|fields| (ORIGIN_TAG, fields.as_flattened())),
         removed.as_deref().map(|bytes| (REMOVED_TAG, bytes)),
+        filtered.as_ref().map(|bytes| (FILTERED_TAG, &bytes[..])),
+        notes.as_deref().map(|bytes| (NOTES_TAG, bytes)),
+        details.as_deref().map(|bytes| (DETAILS_TAG, bytes)),
     ];
     writer.tags(tags.into_iter().flatten());
     writer
+}
+
+/// The JSON follows its length as an INT32.
+fn to_json(value: &impl Serialize) -> Vec<u8> {
+    let json = serde_json::to_vec(value).expect("the state has only strings as keys");
+    [&(json.len() as i32).to_be_bytes()[..], &json].concat()
+}
+
+fn from_json<T: DeserializeOwned>(body: &mut Reader<'_>, field: &'static str) -> Result<T, RecordError> {
+    body.set_flexible(false);
+    serde_json::from_slice(&body.bytes(field)?).map_err(|_| RecordError::Text { field })
 }
 
 fn write_range(writer: &mut Writer, (offsets, state): &(Range<Offset>, RecordState)) {
@@ -151,6 +185,9 @@ fn read_value(bytes: &[u8], is_snapshot: bool) -> Result<Snapshot, RecordError> 
                     state.removed.push(Removed { offsets: next()?..next()?, jobs: next()? });
                 }
             }
+            FILTERED_TAG => state.filtered = next()?,
+            NOTES_TAG => state.notes = from_json(body, "notes")?,
+            DETAILS_TAG => state.details = Some(from_json(body, "details")?),
             _ => {}
         }
         Ok(())

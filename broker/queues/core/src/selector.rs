@@ -1,6 +1,7 @@
 //! Decides from its headers whether a record is meant for a group.
 
 use ottla_records::{RecordRef, delivery};
+use std::collections::BTreeSet;
 
 const MAX_FILTER_BYTES: usize = 1 << 10;
 
@@ -43,6 +44,10 @@ impl Filter {
     pub const fn is_empty(&self) -> bool {
         self.0.is_empty()
     }
+
+    pub(super) fn matches(&self, record: &RecordRef<'_>) -> bool {
+        self.0.iter().all(|condition| condition.holds(record))
+    }
 }
 
 impl Condition {
@@ -78,21 +83,21 @@ fn last_header<'a>(record: &RecordRef<'a>, name: &str) -> Option<&'a [u8]> {
 
 #[derive(Debug, Clone, PartialEq, Eq, Default)]
 pub struct Selector {
-    /// The id of the group, if the topic lets a record name its only group.
-    pub group: Option<String>,
+    /// The other declared queues of a topic that lets a record name its only one. Any other name hides nothing, since a
+    /// worker may have passed the header on from another topic.
+    pub other_queues: BTreeSet<Vec<u8>>,
     pub filter: Filter,
 }
 
 impl Selector {
-    pub(super) const fn selects_all(&self) -> bool {
-        self.group.is_none() && self.filter.is_empty()
+    pub(super) fn selects_all(&self) -> bool {
+        self.other_queues.is_empty() && self.filter.is_empty()
     }
 
     pub(super) fn selects(&self, record: &RecordRef<'_>) -> bool {
-        let is_for_other = self.group.as_ref().is_some_and(|own| {
-            last_header(record, delivery::GROUP).is_some_and(|named| named != own.as_bytes())
-        });
-        !is_for_other && self.filter.0.iter().all(|condition| condition.holds(record))
+        let is_for_other = !self.other_queues.is_empty()
+            && last_header(record, delivery::GROUP).is_some_and(|named| self.other_queues.contains(named));
+        !is_for_other && self.filter.matches(record)
     }
 }
 
@@ -101,22 +106,23 @@ mod tests {
     use super::*;
     use ottla_records::{BuilderOptions, RecordBatch, RecordBatchBuilder};
 
-    fn selects(filter: &str, group: &str) -> bool {
+    fn selects(filter: &str, other_queue: &str) -> bool {
         let mut builder = RecordBatchBuilder::new(BuilderOptions::default());
         builder.append(0, None, None, &[("type", Some(b"sms")), (delivery::GROUP, Some(b"g"))]).unwrap();
         let records = RecordBatch::new(&builder.build()).unwrap().records(1 << 10).unwrap();
-        let selector = Selector { group: Some(group.to_owned()), filter: Filter::parse(filter).unwrap() };
+        let selector =
+            Selector { other_queues: [other_queue.into()].into(), filter: Filter::parse(filter).unwrap() };
         selector.selects(&records.refs().next().unwrap().unwrap())
     }
 
     #[test]
-    fn a_record_must_meet_all_conditions_and_name_no_other_group() {
+    fn a_record_must_meet_all_conditions_and_name_no_other_queue_of_its_topic() {
         for filter in ["", " type = email | sms ", "type=s*,region!=eu", "type=*", "region!=*"] {
-            assert!(selects(filter, "g"), "{filter}");
-            assert!(!selects(filter, "other"), "{filter}");
+            assert!(selects(filter, "unnamed"), "{filter}");
+            assert!(!selects(filter, "g"), "{filter}");
         }
         for filter in ["type=s", "type!=email|sms", "type=sms,region=*", "Type=sms"] {
-            assert!(!selects(filter, "g"), "{filter}");
+            assert!(!selects(filter, "unnamed"), "{filter}");
         }
     }
 

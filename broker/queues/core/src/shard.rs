@@ -6,8 +6,9 @@
 //! - A write succeeds only for the leader that loaded the state last, and only in its order.
 
 use super::memory::{Charge, MemoryQuota, RANGE_BYTES};
+use super::partition::Notes;
 use super::record::Record;
-use super::stored::{RecordState, ShareKey, Snapshot, Update, Version};
+use super::stored::{Backlog, Details, RecordState, ShareKey, Snapshot, Update, Version, is_default};
 use ottla_coordinator_core::{Batch, EncodedRecord, Presence, Sequence, UnknownPartitions};
 use ottla_types::{ErrorCode, LeaderEpoch, Offset, TimestampMs, Timestamps, TopicIdPartition, fail_point};
 use rangemap::RangeMap;
@@ -20,12 +21,16 @@ const ENTRY_BYTES: usize = 320;
 const CREATION_PERCENT: usize = 400;
 /// A snapshot follows this many updates, or as many as it has ranges.
 const MIN_UPDATES_PER_SNAPSHOT: usize = 32;
+/// Whatever the brokers' setting is, a snapshot costs each update at most this many ranges.
+const MAX_RANGES_PER_UPDATE: usize = 16;
 const MAX_WAITING: usize = 4_096;
 const RETRY_BACKOFF_MS: u64 = 100;
 
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub enum Operation {
     Read,
+    /// Reads the state without its ranges and notes. This needs `share.version` 4.
+    Peek,
     /// Reads the state for a partition's leader, and fences the previous one.
     Load(LeaderEpoch),
     /// Advances the state to this version. Repeating the last write only confirms it.
@@ -36,19 +41,23 @@ pub enum Operation {
     Reset {
         created_ms: Option<TimestampMs>,
         start_offset: Option<Offset>,
+        /// The start offset follows from a subscription, and not from an administrator or a mirror.
+        #[serde(default, skip_serializing_if = "is_default")]
+        is_subscription: bool,
     },
 }
 
-/// `Read` and `Load` return the state if it exists.
+/// `Read`, `Peek` and `Load` return the state if it exists.
 pub type Response = Result<Option<Snapshot>, ErrorCode>;
 
 #[derive(Debug)]
 struct Entry {
     /// `None` if the log has only updates, whose snapshot was compacted or deleted.
     version: Option<Version>,
-    /// The ranges of this state are in `ranges`.
+    /// The ranges and the notes of this state are in the next two fields.
     state: Update,
     ranges: RangeMap<Offset, RecordState>,
+    notes: Notes,
     next_slot: i16,
     /// The log has no updates from this slot on.
     used_slots: i16,
@@ -57,25 +66,46 @@ struct Entry {
 
 impl Entry {
     fn apply(&mut self, key: &ShareKey, mut update: Update) {
+        let start = update.start_offset.max(0);
+        let passed = self.state.start_offset.clamp(0, start)..start;
+        let mut changed = Vec::new();
+        for (offsets, note) in std::mem::take(&mut update.notes) {
+            self.notes.set(offsets.clone(), note);
+            changed.push(offsets);
+        }
         for (offsets, state) in
             std::mem::take(&mut update.ranges).into_iter().filter(|(it, _)| !it.is_empty())
         {
             if state == RecordState::NEW {
-                self.ranges.remove(offsets)
+                self.ranges.remove(offsets.clone());
             } else {
-                self.ranges.insert(offsets, state)
+                self.ranges.insert(offsets.clone(), state);
+            }
+            if offsets.start < start {
+                changed.push(offsets);
             }
         }
-        self.ranges.remove(Offset::MIN..update.start_offset.max(0));
-        self.state = Update { origin: update.origin.or(self.state.origin), ..update };
-        self.charge.set(
-            ENTRY_BYTES + key.group.len() + (self.ranges.len() + self.state.removed.len()) * RANGE_BYTES,
-        );
+        for offsets in changed.into_iter().chain([passed]) {
+            for finished in self.notes.forget_unless_returned(offsets.start..offsets.end.min(start)) {
+                self.ranges.remove(finished);
+            }
+        }
+        let details = update.details.or(self.state.details.take());
+        self.state = Update { origin: update.origin.or(self.state.origin), details, ..update };
+        let ranges = self.ranges.len() + self.state.removed.len() + self.state.entries();
+        self.charge.set(ENTRY_BYTES + key.group.len() + ranges * RANGE_BYTES + self.notes.memory_bytes());
+    }
+
+    fn summary(&self) -> Option<Snapshot> {
+        Some(Snapshot { version: self.version?, state: self.state.clone() })
     }
 
     fn snapshot(&self) -> Option<Snapshot> {
-        let ranges = self.ranges.iter().map(|(offsets, state)| (offsets.clone(), *state)).collect();
-        Some(Snapshot { version: self.version?, state: Update { ranges, ..self.state.clone() } })
+        let mut snapshot = self.summary()?;
+        snapshot.state.ranges =
+            self.ranges.iter().map(|(offsets, state)| (offsets.clone(), *state)).collect();
+        snapshot.state.notes = self.notes.all();
+        Some(snapshot)
     }
 }
 
@@ -102,7 +132,7 @@ impl<T> Shard<T> {
             entries: BTreeMap::new(),
             unknown: UnknownPartitions::default(),
             quota,
-            max_updates_per_snapshot: max_updates_per_snapshot.min(i16::MAX as usize),
+            max_updates_per_snapshot,
             is_loaded: false,
             unwritten: VecDeque::new(),
             latest: Sequence::LOADED,
@@ -117,7 +147,7 @@ impl<T> Shard<T> {
             Record::Snapshot(key, Some(Snapshot { version, state })) => {
                 let entry = self.entry(&key);
                 (entry.version, entry.next_slot, entry.ranges) = (Some(version), 0, RangeMap::new());
-                entry.state.origin = None;
+                (entry.state, entry.notes) = (Update::starting_at(0), Notes::new());
                 entry.apply(&key, state);
             }
             Record::Update(key, slot, Some(update)) => {
@@ -137,6 +167,7 @@ impl<T> Shard<T> {
             version: None,
             state: Update::starting_at(0),
             ranges: RangeMap::new(),
+            notes: Notes::new(),
             next_slot: 0,
             used_slots: 0,
             charge: self.quota.account(&key.group).charge(0),
@@ -177,12 +208,13 @@ impl<T> Shard<T> {
         let current = entry.and_then(|entry| entry.version);
         match operation {
             Operation::Read => return Ok(entry.and_then(Entry::snapshot)),
+            Operation::Peek => return Ok(entry.and_then(Entry::summary)),
             Operation::Load(leader_epoch) => return self.load(key, leader_epoch, now),
             Operation::Confirm(version) | Operation::Write(version, _) if current == Some(version) => {}
             Operation::Write(version, update) if current.map(Version::next) == Some(version) => {
                 self.update(key, update, now)
             }
-            Operation::Reset { created_ms, start_offset }
+            Operation::Reset { created_ms, start_offset, is_subscription }
                 if created_ms == current.map(|it| it.created_ms) =>
             {
                 match start_offset {
@@ -195,13 +227,10 @@ impl<T> Shard<T> {
                     }
                     Some(offset) => {
                         let version = Version { created_ms: now.max(created_ms.unwrap_or(0) + 1), number: 0 };
-                        self.write(
-                            Record::Snapshot(
-                                key.clone(),
-                                Some(Snapshot { version, state: Update::starting_at(offset) }),
-                            ),
-                            now,
-                        );
+                        let details = is_subscription
+                            .then(|| Box::new(Details { backlog: Backlog::Skipped, ..Details::default() }));
+                        let state = Update { details, ..Update::starting_at(offset) };
+                        self.write(Record::Snapshot(key.clone(), Some(Snapshot { version, state })), now);
                     }
                 }
             }
@@ -225,9 +254,9 @@ impl<T> Shard<T> {
     fn update(&mut self, key: &ShareKey, update: Update, now: TimestampMs) {
         let max_updates = self.max_updates_per_snapshot;
         let entry = self.entry(key);
-        let record = if (entry.next_slot as usize)
-            < entry.ranges.len().max(MIN_UPDATES_PER_SNAPSHOT).min(max_updates)
-        {
+        let ranges = entry.ranges.len() + entry.notes.ranges();
+        let slots = ranges.max(MIN_UPDATES_PER_SNAPSHOT).min(max_updates).max(ranges / MAX_RANGES_PER_UPDATE);
+        let record = if (entry.next_slot as usize) < slots.min(i16::MAX as usize) {
             Record::Update(key.clone(), entry.next_slot, Some(update))
         } else {
             entry.version = entry.version.map(Version::next);
@@ -320,7 +349,9 @@ impl<T> Shard<T> {
             assert!(entry.next_slot <= entry.used_slots, "{key}: an update would outlive the deletion");
             let first = entry.ranges.first_range_value().map(|(offsets, _)| offsets.start);
             assert!(
-                first.is_none_or(|first| first >= entry.state.start_offset),
+                first.is_none_or(
+                    |first| first >= entry.state.start_offset || entry.notes.letter_at(first).is_some()
+                ),
                 "{key}: a range precedes the start"
             );
         }

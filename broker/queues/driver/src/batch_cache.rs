@@ -1,7 +1,9 @@
 //! Reads a share-partition's log from the page cache, and keeps the last reads for the next consumers.
 
+use super::Queues;
+use super::copies::Copies;
 use ottla_node::config::MemoryBudget;
-use ottla_queues_core::{Charge, Config, Log, LogBatch, Lookup, Selector};
+use ottla_queues_core::{Charge, Config, LetterRef, Log, LogBatch, Lookup, Selector};
 use ottla_records::{AbortedFilter, split};
 use ottla_replication::replicas::Partition;
 use ottla_replication::replicas::read::{CachePriority, ReadRequest, ReadResult, Reader};
@@ -36,6 +38,7 @@ pub(super) struct BatchCache {
     memory: MemoryBudget,
     /// The most recently used one is first.
     chunks: VecDeque<Chunk>,
+    pub copies: Copies,
     charge: Charge,
     selector: Arc<Selector>,
     pub is_read_committed: bool,
@@ -45,13 +48,14 @@ pub(super) struct BatchCache {
 }
 
 impl BatchCache {
-    pub fn new(replica: Arc<Partition>, changed: Arc<Notify>, memory: MemoryBudget, charge: Charge) -> Self {
+    pub fn new(queues: &Queues, replica: Arc<Partition>, changed: Arc<Notify>) -> Self {
         Self {
             replica,
             changed,
-            memory,
+            memory: queues.broker.config.memory.clone(),
             chunks: VecDeque::new(),
-            charge,
+            copies: Copies::default(),
+            charge: queues.quota.account(&CACHE_ACCOUNT.into()).charge(0),
             selector: Arc::default(),
             is_read_committed: false,
             now_ms: 0,
@@ -72,9 +76,13 @@ impl BatchCache {
     /// Accounts for the chunks that stay after a request.
     pub fn settle(&mut self) {
         loop {
-            self.charge.set(self.chunks.iter().map(|chunk| chunk.bytes).sum());
-            if self.charge.account.may_grow(CACHE_PERCENT) || self.chunks.pop_back().is_none() {
+            self.charge.set(self.chunks.iter().map(|chunk| chunk.bytes).sum::<usize>() + self.copies.bytes);
+            if self.charge.account.may_grow(CACHE_PERCENT) {
                 return;
+            }
+            if self.chunks.pop_back().is_none() {
+                // The last copies must stay until the request that has asked for them comes again.
+                return self.copies.keep(1);
             }
         }
     }
@@ -152,5 +160,9 @@ impl Log for BatchCache {
         } else {
             Lookup::Batch(batch)
         }
+    }
+
+    fn copy_of(&mut self, offset: Offset, letter: LetterRef) -> Option<Lookup> {
+        self.copies.get(offset, letter)
     }
 }

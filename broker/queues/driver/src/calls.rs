@@ -2,7 +2,10 @@
 //!
 //! A PeerShare request has a list of calls as JSON. A call to this broker itself is made directly.
 
+use super::copies::CopyRequest;
+use super::dead_jobs::DeadCounts;
 use super::describe::Progress;
+use super::jobs::ReturnCall;
 use super::retention::StartOffsets;
 use super::{Dependencies, Queues};
 use base64::prelude::{BASE64_STANDARD, Engine};
@@ -10,18 +13,26 @@ use bytes::Bytes;
 use futures::future::join_all;
 use ottla_coordinator::StateTopic;
 use ottla_coordinator::batcher::{Batcher, Exchange};
+use ottla_coordinator_core::Presence;
+use ottla_groups_core::Topics;
 use ottla_node::metadata::Metadata;
 use ottla_node::rpc::Peers;
 use ottla_node::rpc::plane::Lane;
 use ottla_protocol::ApiKey;
 use ottla_queues_core::dispatch::{Demand, Members, Notice};
-use ottla_queues_core::{Operation, Response, ShareKey, Snapshot};
-use ottla_types::{BrokerId, ErrorCode, Offset, TopicId, TopicIdPartition};
+use ottla_queues_core::{Operation, Response, ShareKey, Snapshot, Vacancy};
+use ottla_types::jobs::{JobsPage, JobsRequest};
+use ottla_types::{ApiError, BrokerId, ErrorCode, Offset, TopicId, TopicIdPartition, TopicPartition};
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeSet;
 use std::sync::Arc;
 use std::time::Duration;
 use tokio::sync::oneshot;
+
+/// A write with more entries than this is a request of its own, so that it stays below the frame limit.
+const MAX_BATCHED_ENTRIES: usize = 4_096;
+/// The states in one response have at most this many entries, unless it has only one.
+const MAX_REPLIED_ENTRIES: usize = 100_000;
 
 #[derive(Debug, Serialize, Deserialize)]
 pub enum Call {
@@ -39,8 +50,18 @@ pub enum Call {
     Permits(Arc<str>, BrokerId, Demand),
     /// To the coordinator of the group, with a member.
     IsAlive(Arc<str>, Arc<str>),
-    /// To all share coordinators, the coordinators of redrives, and the followers of queues' topics.
+    /// To all share coordinators, and the followers of queues' topics.
     StartOffsets(BTreeSet<TopicId>),
+    /// To the leader of the partition. This and the further calls need `share.version` 4.
+    Jobs(TopicIdPartition, Box<JobsRequest>),
+    /// To the leader of the key's partition.
+    Return(ShareKey, ReturnCall),
+    /// To the leader of the key's dead-letter partition.
+    CountDead(ShareKey),
+    /// To the leader of a dead-letter partition.
+    Copies(CopyRequest),
+    /// To the coordinator of the consumer group in which 0.5.0 stored a share group's redrives.
+    RedrivenEnd(Arc<str>, TopicPartition),
 }
 
 #[derive(Debug, Clone, Serialize, Deserialize)]
@@ -54,6 +75,12 @@ pub enum Reply {
     Permits(i64),
     IsAlive(bool),
     StartOffsets(StartOffsets),
+    Jobs(Box<Result<JobsPage, ApiError>>),
+    Vacancy(Vacancy),
+    IsTaken(bool),
+    DeadCounts(DeadCounts),
+    /// Each batch is in Base64.
+    Copies(Vec<Option<String>>),
 }
 
 type Outcome = Result<Reply, ErrorCode>;
@@ -126,7 +153,17 @@ async fn batched(batcher: &Arc<Batcher<Remote>>, to: BrokerId, call: Call) -> Op
 impl Queues {
     /// Handles the calls of another broker concurrently.
     pub async fn serve(self: &Arc<Self>, calls: Vec<Call>) -> Vec<Outcome> {
-        join_all(calls.into_iter().map(|call| self.serve_one(call))).await
+        let mut outcomes = join_all(calls.into_iter().map(|call| self.serve_one(call))).await;
+        let mut entries = 0;
+        for outcome in &mut outcomes {
+            let Ok(Reply::State(Snapshot { state, .. })) = outcome else { continue };
+            if entries > 0 && entries + state.entries() > MAX_REPLIED_ENTRIES {
+                *outcome = Err(ErrorCode::CoordinatorNotAvailable);
+            } else {
+                entries += state.entries();
+            }
+        }
+        outcomes
     }
 
     async fn serve_one(self: &Arc<Self>, call: Call) -> Outcome {
@@ -139,6 +176,10 @@ impl Queues {
                 let batch = BASE64_STANDARD.decode(text).map_err(|_| ErrorCode::InvalidRequest)?;
                 self.append_dead_letters(id, batch.into()).await.map(|()| Reply::Nothing)?
             }
+            Call::Jobs(id, request) => Reply::Jobs(Box::new(Box::pin(self.manage_led(id, *request)).await)),
+            Call::Return(key, call) => Box::pin(self.answer_return(&key, call)).await?,
+            Call::CountDead(key) => Reply::DeadCounts(Box::pin(self.count_dead_led(key)).await?),
+            Call::Copies(request) => Box::pin(self.read_copies(request)).await?,
             other => self.answer(other).await?,
         })
     }
@@ -151,8 +192,9 @@ impl Queues {
                 self.grant_permits(&group, from, demand).map(Reply::Permits)
             }
             Call::IsAlive(group, member) => self.is_alive(&group, &member).await.map(Reply::IsAlive),
-            Call::StartOffsets(topics) => self.start_offsets(&topics).await.map(Reply::StartOffsets),
-            Call::State(..) | Call::Describe(_) | Call::DeadLetters(..) => Err(ErrorCode::InvalidRequest),
+            Call::StartOffsets(topics) => self.start_offsets(&topics).map(Reply::StartOffsets),
+            Call::RedrivenEnd(group, at) => self.redriven_end(&group, &at).await.map(Reply::Offset),
+            _ => Err(ErrorCode::InvalidRequest),
         }
     }
 
@@ -161,7 +203,40 @@ impl Queues {
         if to == self.broker.config.node_id {
             return self.answer(call).await;
         }
+        self.ask_other(to, call).await
+    }
+
+    pub(super) async fn ask_other(&self, to: BrokerId, call: Call) -> Outcome {
         batched(&self.to_brokers, to, call).await.ok_or(ErrorCode::NetworkException)?
+    }
+
+    /// Makes a large or slow call in a request of its own.
+    pub(super) async fn call_alone(&self, lane: Lane, to: BrokerId, call: &Call) -> Outcome {
+        let replies = Remote::new(&self.broker, lane, self.write_timeout).exchange(to, vec![call]).await;
+        replies.and_then(|mut replies| replies.pop()).ok_or(ErrorCode::NetworkException)?
+    }
+
+    /// Reads the stored state, at least without its ranges.
+    pub(super) async fn peek(&self, key: &ShareKey) -> Response {
+        self.call_coordinator(key, if self.manages_jobs() { Operation::Peek } else { Operation::Read }).await
+    }
+
+    pub(super) fn is_deleted(&self, id: TopicIdPartition) -> bool {
+        self.broker.metadata.image().presence(id) == Presence::Deleted
+    }
+
+    pub(super) async fn ask_for_dead_counts(
+        self: &Arc<Self>,
+        key: &ShareKey,
+    ) -> Result<DeadCounts, ErrorCode> {
+        let Some(to) = self.other_leader(key.id)? else { return self.count_dead_led(key.clone()).await };
+        match batched(&self.to_leaders, to, Call::CountDead(key.clone()))
+            .await
+            .ok_or(ErrorCode::LeaderNotAvailable)??
+        {
+            Reply::DeadCounts(counts) => Ok(counts),
+            _ => Err(ErrorCode::UnknownServerError),
+        }
     }
 
     /// Returns `None` if the partition's leader cannot tell now.
@@ -178,7 +253,14 @@ impl Queues {
         if to == self.broker.config.node_id {
             return self.coordinate(key, operation).await;
         }
-        let outcome = batched(&self.to_coordinators, to, Call::State(key.clone(), operation)).await;
+        let is_large =
+            matches!(&operation, Operation::Write(_, update) if update.entries() > MAX_BATCHED_ENTRIES);
+        let call = Call::State(key.clone(), operation);
+        let outcome = if is_large {
+            Some(Box::pin(self.call_alone(Lane::ShareState, to, &call)).await)
+        } else {
+            batched(&self.to_coordinators, to, call).await
+        };
         Ok(if let Reply::State(snapshot) = outcome.ok_or(ErrorCode::CoordinatorNotAvailable)?? {
             Some(snapshot)
         } else {
@@ -187,7 +269,7 @@ impl Queues {
     }
 
     /// Returns `None` if this broker leads the partition.
-    fn other_leader(&self, id: TopicIdPartition) -> Result<Option<BrokerId>, ErrorCode> {
+    pub(super) fn other_leader(&self, id: TopicIdPartition) -> Result<Option<BrokerId>, ErrorCode> {
         match self.broker.metadata.image().partition(id).ok_or(ErrorCode::UnknownTopicOrPartition)?.leader {
             BrokerId::NONE => Err(ErrorCode::LeaderNotAvailable),
             leader => Ok((leader != self.broker.config.node_id).then_some(leader)),
@@ -205,7 +287,6 @@ impl Queues {
         })
     }
 
-    /// Each batch is a request of its own, so that it stays below the frame limit.
     pub(super) async fn send_dead_letters(
         &self,
         id: TopicIdPartition,
@@ -213,9 +294,7 @@ impl Queues {
     ) -> Result<(), ErrorCode> {
         let Some(to) = self.other_leader(id)? else { return self.append_dead_letters(id, batch).await };
         let call = Call::DeadLetters(id, BASE64_STANDARD.encode(batch));
-        let replies =
-            Remote::new(&self.broker, Lane::DeadLetters, self.write_timeout).exchange(to, vec![&call]).await;
-        replies.and_then(|mut replies| replies.pop()).ok_or(ErrorCode::NetworkException)?.map(drop)
+        self.call_alone(Lane::DeadLetters, to, &call).await.map(drop)
     }
 }
 

@@ -149,7 +149,8 @@ impl Queues {
     ) -> Result<Letters, Failure> {
         static LIMIT: RepeatLimit = RepeatLimit::new();
         self.create_dead_letter_topic(topic).await;
-        let (target, max_record_bytes) = self.dead_letter_target(topic, key.id.partition)?;
+        let target = self.dead_letter_target(topic, key.id.partition)?;
+        let max_record_bytes = self.max_copied_bytes([topic, source_topic]);
         let _permit = self.dead_letter_writes.acquire().await;
         let source = Source { key, topic: source_topic, max_record_bytes, now: self.broker.clock.wall_ms() };
         let letters = outbox().and_then(|outbox| outbox.build(source).ok()).ok_or(Failure::Unreadable)?;
@@ -181,18 +182,22 @@ impl Queues {
         }
     }
 
-    /// The partition for the letters of a source partition, and the size of the largest record to copy.
-    fn dead_letter_target(&self, name: &str, source: i32) -> Result<(TopicIdPartition, usize), Failure> {
+    /// The partition for the letters of a source partition.
+    fn dead_letter_target(&self, name: &str, source: i32) -> Result<TopicIdPartition, Failure> {
         let (image, file) = (self.broker.metadata.image(), &self.broker.config.static_settings);
         let topic = image.topic_by_name(name).ok_or(Unusable::Missing)?;
         check_topic(&image, file, name)?;
-        let max_bytes: usize =
-            image.topic_config(name, topic_key!("max.message.bytes"), BrokerId::NONE, file);
         let partition = source.checked_rem(topic.partitions.len() as i32).ok_or(Unusable::Missing)?;
-        Ok((
-            TopicIdPartition { topic_id: topic.id, partition },
-            max_bytes.min(self.broker.config.memory.frame_bytes() / 2),
-        ))
+        Ok(TopicIdPartition { topic_id: topic.id, partition })
+    }
+
+    /// The higher limit of the two topics applies, because a letter without its copy would not keep the job.
+    fn max_copied_bytes(&self, topics: [&str; 2]) -> usize {
+        let (image, config) = (self.broker.metadata.image(), &self.broker.config);
+        let [one, other]: [usize; 2] = topics.map(|name| {
+            image.topic_config(name, topic_key!("max.message.bytes"), BrokerId::NONE, &config.static_settings)
+        });
+        one.max(other).min(config.memory.frame_bytes() / 2)
     }
 
     pub(super) async fn append_dead_letters(

@@ -4,9 +4,9 @@
 use super::Queues;
 use ottla_coordinator::StateTopic;
 use ottla_metadata::Image;
-use ottla_queues_core::{dead_letter, declared_topics, group_value, groups_with};
+use ottla_queues_core::{dead_letter, declared_topics, group_value, groups_with, is_paused};
 use ottla_types::ErrorCode;
-use ottla_types::share::{DEAD_LETTER_TOPIC, PAUSED, QueueStatus, TOPICS};
+use ottla_types::share::{DEAD_LETTER_TOPIC, QueueStatus, TOPICS};
 use std::sync::Arc;
 use std::time::Duration;
 use tokio::time::{sleep, timeout};
@@ -85,7 +85,7 @@ impl Queues {
         status.topics = declared_topics(&image, group).map(str::to_owned).collect();
         status.missing_topics =
             status.topics.iter().filter(|name| image.topic_id(name).is_none()).cloned().collect();
-        status.is_paused = group_value(&image, file, group, PAUSED).eq_ignore_ascii_case("true");
+        status.is_paused = is_paused(&image, group);
         status.max_in_flight = self.rules_of(group).max_in_flight;
         status.dead_letter_topic = letters;
         status.dead_letter_problem = problem.map(|reason| reason.to_string());

@@ -6,7 +6,8 @@ use super::log_view::{LogView, resolve_start};
 use super::{LedPartition, Queues};
 use ottla_mirror_core::QueuePosition;
 use ottla_queues_core::{
-    Config, MemoryQuota, OffsetReset, Operation, ShareKey, SharePartition, Snapshot, Update,
+    Backlog, Config, Details, Kind, MemoryQuota, OffsetReset, Operation, ShareKey, SharePartition, Snapshot,
+    Update,
 };
 use ottla_replication::replicas::Partition;
 use ottla_types::share::{DueJobs, RecordCounts, UNRESOLVED};
@@ -32,13 +33,16 @@ pub struct Progress {
     pub end_offset: Option<Offset>,
 }
 
-fn view_of(replica: &Partition) -> Result<LogView, ErrorCode> {
+pub(super) fn view_of(replica: &Partition) -> Result<LogView, ErrorCode> {
     LogView::of(&*replica.lock_unless_hung().ok_or(ErrorCode::KafkaStorageError)?)
 }
 
 impl Queues {
     pub async fn stored_position(&self, key: ShareKey) -> Result<Option<QueuePosition>, ErrorCode> {
-        let found = self.call_coordinator(&key, Operation::Read).await?;
+        if key.kind == Kind::Letters && !self.manages_jobs() {
+            return Ok(None);
+        }
+        let found = self.peek(&key).await?;
         Ok(found.map(|Snapshot { state, .. }| QueuePosition {
             start_offset: state.start_offset,
             written_in: state.leader_epoch,
@@ -49,40 +53,43 @@ impl Queues {
     pub(super) fn start_of_subscription(&self, key: &ShareKey) -> Result<Offset, ErrorCode> {
         let replica = self.broker.replicas.get(key.id).ok_or(ErrorCode::NotLeaderOrFollower)?;
         let config = self.config_of(key, &replica);
-        let is_copy =
-            self.broker.metadata.image().mirrored(key.id).is_some_and(|copy| !copy.topic.has_ended());
-        if config.offset_reset != OffsetReset::Latest || is_copy {
+        if config.offset_reset != OffsetReset::Latest || self.is_copy(key.id) {
             return Ok(UNRESOLVED);
         }
         resolve_start(&replica, &config, self.broker.clock.wall_ms()).ok_or(ErrorCode::OffsetNotAvailable)
     }
 
-    /// Whether the state may change although no consumer asks for records.
-    fn may_advance(&self, key: &ShareKey, stored: &Update, config: &Config) -> bool {
-        let image = self.broker.metadata.image();
+    /// A mirror takes a write for the work of consumers here, and may stop copying the source's position.
+    pub(super) fn follows_source(&self, key: &ShareKey, stored: &Update, config: &Config) -> bool {
         let is_untouched = stored.leader_epoch.is_none();
-        // A mirror takes a write for the work of consumers here, and may stop copying the source's position.
-        let follows_source = image.mirrored(key.id).is_some_and(|copy| {
+        self.broker.metadata.image().mirrored(key.id).is_some_and(|copy| {
             let is_new_queue = config.is_declared && stored.start_offset == UNRESOLVED;
             let has_moved_here = copy.topic.has_left_source() && !copy.topic.is_in_drill();
             !copy.topic.has_ended() || is_untouched && !is_new_queue && !has_moved_here
-        });
+        })
+    }
+
+    /// Whether the state may change although no consumer asks for records.
+    fn may_advance(&self, key: &ShareKey, stored: &Update, config: &Config) -> bool {
         // The counts of a filter disclose headers, and a subscription alone needs no permission to read.
         let may_read = config.is_declared || config.selector.filter.is_empty();
-        !follows_source && may_read && self.broker.registration.lease.check(&image).is_ok()
+        let has_lease = self.broker.registration.lease.check(&self.broker.metadata.image()).is_ok();
+        !self.follows_source(key, stored, config) && may_read && has_lease
     }
 
     pub(super) async fn describe_led(
         self: &Arc<Self>,
         key: &ShareKey,
     ) -> Result<Option<Progress>, ErrorCode> {
-        let Some(Snapshot { version, state }) = self.call_coordinator(key, Operation::Read).await? else {
-            return Ok(None);
-        };
+        let Some(Snapshot { version, state }) = self.peek(key).await? else { return Ok(None) };
         let replica = self.broker.replicas.get(key.id).ok_or(ErrorCode::NotLeaderOrFollower)?;
         let config = self.config_of(key, &replica);
-        let has_work =
-            state.leader_epoch.is_none() || state.start_offset < view_of(&replica)?.visible(&config).end;
+        let has_backlog = |details: &Details| {
+            details.has_returned || config.is_declared && details.backlog == Backlog::Skipped
+        };
+        let has_work = state.leader_epoch.is_none()
+            || state.start_offset < view_of(&replica)?.visible(&config).end
+            || state.details.as_deref().is_some_and(has_backlog);
         let is_watched =
             has_work && self.may_advance(key, &state, &config) && self.quota.is_below(SURVEY_PERCENT);
         // The share-partition in memory may precede an offset reset, and then closes.
@@ -102,7 +109,12 @@ impl Queues {
             }
             break;
         }
-        self.estimate(key, replica, state, config).map(Some)
+        let state = if has_work && self.manages_jobs() {
+            self.call_coordinator(key, Operation::Read).await?.map(|stored| stored.state)
+        } else {
+            Some(state)
+        };
+        state.map(|state| self.estimate(key, replica, state, config)).transpose()
     }
 
     /// Also resumes the dead letters of a former leader.

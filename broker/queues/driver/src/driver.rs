@@ -2,7 +2,7 @@
 
 use super::log_view::{LogView, find_start, has_markers};
 use super::partition::{LedPartition, State};
-use super::{Queues, dead_letters};
+use super::{Queues, copies, dead_letters};
 use ottla_metadata::diagnostics::quote;
 use ottla_node::network::RepeatLimit;
 use ottla_queues_core::{Config, Operation, SharePartition, Snapshot, SurveyStep, Update, Version};
@@ -34,6 +34,7 @@ pub(super) async fn run(queues: Arc<Queues>, partition: Arc<LedPartition>) {
         _ = driver.store_changes() => {}
         _ = driver.survey() => {}
         () = dead_letters::run(&queues, &partition) => {}
+        () = copies::run(&queues, &partition) => {}
     }
     queues.partitions.lock().remove(&partition.key);
     partition.close();
@@ -54,6 +55,13 @@ impl Queues {
         let has_diverged = state.mirrored.iter().chain(&mirrored).any(|it| it.partition.era > 0);
         let end = || log.end_offset_for_epoch(epoch).map_or(log.log_start_offset(), |(_, end)| end);
         Ok((!epoch.is_none() && (was_unclean || has_diverged)).then(end))
+    }
+
+    /// The offset from which the `stored` state does not describe the records of this log.
+    pub(super) fn valid_end(&self, replica: &Partition, stored: &Update) -> Result<Offset, ErrorCode> {
+        let end = self.end_of_history(replica, stored.leader_epoch)?;
+        let log_end = replica.lock_unless_hung().ok_or(ErrorCode::KafkaStorageError)?.log()?.log_end_offset();
+        Ok(end.unwrap_or(if stored.start_offset == UNRESOLVED { Offset::MAX } else { log_end }))
     }
 }
 
@@ -203,7 +211,7 @@ impl Driver<'_> {
             sleep(MAX_BACKOFF).await;
         };
         let config = || self.queues.config_of(&self.partition.key, &self.partition.replica);
-        let valid_end = self.valid_end(&stored)?;
+        let valid_end = self.queues.valid_end(&self.partition.replica, &stored).ok()?;
         if stored.start_offset == UNRESOLVED {
             stored.start_offset = self.first_start_offset().await;
         }
@@ -244,13 +252,6 @@ impl Driver<'_> {
             sleep(MIN_BACKOFF).await;
         }
     }
-
-    fn valid_end(&self, stored: &Update) -> Option<Offset> {
-        let replica = &self.partition.replica;
-        let end = self.queues.end_of_history(replica, stored.leader_epoch).ok()?;
-        let log_end = replica.lock_unless_hung()?.log().ok()?.log_end_offset();
-        Some(end.unwrap_or(if stored.start_offset == UNRESOLVED { Offset::MAX } else { log_end }))
-    }
 }
 
 /// Runs the timers and the schedule. Returns the milliseconds until the next turn, or `None` once it is unused.
@@ -264,6 +265,9 @@ fn turn(state: &mut State, view: LogView, now: Timestamps) -> Option<u64> {
         machine.handle_timeout(now);
         if std::mem::replace(&mut state.tick, now.now_ms / TICK_MS) != now.now_ms / TICK_MS {
             machine.limit_retries(now);
+        }
+        if machine.returned_from(0).next().is_none() {
+            state.log.copies.keep(0);
         }
         if machine.needs_refill() {
             next_turn_ms = now.now_ms + if machine.refill(&mut state.log) { 0 } else { REFILL_BACKOFF_MS };

@@ -190,7 +190,11 @@ impl Change {
                 "the state of share-partition {} is lost; delivering its records again",
                 quote(&key)
             );
-            self.call(id, Operation::Reset { created_ms: None, start_offset: Some(0) }).await?;
+            self.call(
+                id,
+                Operation::Reset { created_ms: None, start_offset: Some(0), is_subscription: false },
+            )
+            .await?;
         }
         Ok(())
     }
@@ -203,11 +207,12 @@ impl Change {
         let (broker, group) = (&self.queues.broker, &*self.group);
         let shard = broker.groups.shard_of(&broker.metadata.image(), group)?;
         StateTopic::SHARES.create_if_missing(&broker.metadata).await;
+        let is_subscription = change == StateChange::Initialize && self.queues.manages_jobs();
         let (ids, mut resets) = (targets.iter().map(|(id, _)| *id).collect::<Vec<_>>(), Vec::new());
         for some in targets.chunks(CONCURRENT_CALLS) {
             let found = try_join_all(some.iter().map(|(id, _)| self.call(*id, Operation::Read))).await?;
             resets.extend(some.iter().zip(found).map(|(&(id, start_offset), created_ms)| {
-                (id, Operation::Reset { created_ms, start_offset })
+                (id, Operation::Reset { created_ms, start_offset, is_subscription })
             }));
         }
         shard.request(|machine, call| machine.begin_share_change(call, group, change, &ids)).await?;
@@ -222,7 +227,7 @@ impl Change {
     }
 
     fn key(&self, id: TopicIdPartition) -> ShareKey {
-        ShareKey { group: self.group.clone(), id }
+        ShareKey::of_jobs(self.group.clone(), id)
     }
 
     /// Retries through a change of the share coordinator. A read returns the time at which the state was created.

@@ -1,19 +1,23 @@
 //! The runtime of share groups (decision 0054), whose state machines are in [`ottla_queues_core`].
 //!
 //! A broker has three roles. As a partition's leader it serves [`sessions`] from a [`LedPartition`], as a share
-//! coordinator it stores their state, and as a group coordinator it creates, resets and monitors that state.
+//! coordinator it stores their state, and as a group coordinator it creates, resets and monitors that state. The
+//! leader of a dead-letter partition also keeps track of the [`dead_jobs`] in it.
 
 mod backlogs;
 mod batch_cache;
 pub mod calls;
 mod confirmations;
 mod coordinator;
+mod copies;
+mod dead_jobs;
 mod dead_letters;
 mod declared;
 mod describe;
 mod disconnects;
 mod driver;
 mod group_state;
+mod jobs;
 mod log_view;
 mod metrics;
 mod partition;
@@ -22,6 +26,7 @@ mod samples;
 mod served_group;
 pub mod sessions;
 
+pub use describe::Progress;
 pub use partition::{LedPartition, Waiter};
 pub use served_group::ServedGroup;
 
@@ -34,6 +39,7 @@ use ottla_coordinator::shard::Shard;
 use ottla_coordinator::shards::Shards;
 use ottla_groups::GroupCoordinator;
 use ottla_metadata::Image;
+use ottla_metadata::feature::SHARE_VERSION;
 use ottla_node::config::BrokerConfig;
 use ottla_node::metadata::Metadata;
 use ottla_node::process::clock::Clock;
@@ -77,6 +83,7 @@ pub struct Queues {
     pub sessions: Mutex<Sessions>,
     /// No other lock is acquired under this one.
     partitions: Mutex<BTreeMap<ShareKey, Arc<LedPartition>>>,
+    letters: Mutex<BTreeMap<ShareKey, dead_jobs::Slot>>,
     /// Locked after `sessions`.
     served: Mutex<BTreeMap<Arc<str>, Arc<ServedGroup>>>,
     permits: Mutex<BTreeMap<Arc<str>, Permits>>,
@@ -108,6 +115,7 @@ impl Queues {
             sessions: Mutex::new(Sessions::new(settings.get(broker_key!("group.share.max.share.sessions")))),
             quota,
             partitions: Mutex::default(),
+            letters: Mutex::default(),
             served: Mutex::default(),
             permits: Mutex::default(),
             samples: Mutex::default(),
@@ -144,7 +152,7 @@ impl Queues {
         loop {
             let image = self.broker.metadata.image();
             self.follow_shards(&seen, &image, &mut tasks);
-            if !image.has_same_configs(&seen) {
+            if !image.has_same_configs(&seen) || image.feature(SHARE_VERSION) != seen.feature(SHARE_VERSION) {
                 self.update_rules();
                 let all: Vec<_> = self.partitions.lock().values().cloned().collect();
                 all.iter().for_each(|partition| {
@@ -165,6 +173,7 @@ impl Queues {
             &key.group,
             &replica.topic,
         )
+        .for_requests_of(self.broker.config.memory.frame_bytes())
     }
 
     pub fn find(&self, key: &ShareKey) -> Option<Arc<LedPartition>> {
@@ -199,10 +208,8 @@ impl Queues {
 
     /// The share-partitions of a group that are in memory.
     pub fn of_group(&self, group: &Arc<str>) -> Vec<Arc<LedPartition>> {
-        let first = ShareKey {
-            group: group.clone(),
-            id: TopicIdPartition { topic_id: TopicId::default(), partition: 0 },
-        };
+        let first =
+            ShareKey::of_jobs(group.clone(), TopicIdPartition { topic_id: TopicId::default(), partition: 0 });
         self.partitions
             .lock()
             .range(first..)

@@ -137,12 +137,7 @@ impl LedPartition {
             created_ms: 0,
             is_closed: false,
             is_unknown: false,
-            log: BatchCache::new(
-                replica.clone(),
-                changed.clone(),
-                broker.config.memory.clone(),
-                caches.charge(0),
-            ),
+            log: BatchCache::new(queues, replica.clone(), changed.clone()),
             members: BTreeMap::new(),
             waiters: VecDeque::new(),
             unconfirmed: Vec::new(),

@@ -9,12 +9,11 @@ use super::backlogs::Backlogs;
 use super::calls::{Call, Reply};
 use futures::future::join_all;
 use ottla_coordinator::StateTopic;
-use ottla_groups_core::offsets::FetchGroup;
 use ottla_metadata::Image;
-use ottla_queues_core::groups_with;
 use ottla_queues_core::holds::Hold;
+use ottla_queues_core::{Kind, groups_with};
 use ottla_replication::replicas::Topic;
-use ottla_types::share::{TOPICS, redrive_group};
+use ottla_types::share::TOPICS;
 use ottla_types::{BrokerId, ErrorCode, Offset, SHARE_STATE_TOPIC, TopicId, TopicIdPartition};
 use serde::{Deserialize, Serialize};
 use std::collections::{BTreeMap, BTreeSet};
@@ -30,7 +29,7 @@ pub struct StartOffsets {
     shards: Vec<i32>,
     /// The start offsets of all groups in those.
     offsets: Vec<(TopicIdPartition, Offset)>,
-    /// The progress of declared queues and their redrives. A broker of 0.5.0 reports none.
+    /// The progress of declared queues in their jobs and letters. A broker of 0.5.0 reports none.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     holds: Vec<(TopicIdPartition, Hold, Offset)>,
     /// The broker's replicas whose volumes have no room for more of their backlog.
@@ -90,7 +89,6 @@ impl Queues {
         let shards = image.topic_by_name(SHARE_STATE_TOPIC).into_iter().flat_map(|topic| &topic.partitions);
         let leaders: Vec<_> = shards.map(|shard| shard.leader).collect();
         let mut brokers: BTreeSet<_> = leaders.iter().copied().filter(|leader| !leader.is_none()).collect();
-        brokers.extend(topics.iter().flat_map(|topic| redrive_coordinators(&image, topic)));
         brokers.extend(self.own_followers(&image, topics));
         drop(image);
         let ids: BTreeSet<_> = topics.iter().map(|topic| topic.id).collect();
@@ -121,7 +119,7 @@ impl Queues {
         led.flat_map(|partition| partition.replicas.iter().copied()).collect()
     }
 
-    pub(super) async fn start_offsets(&self, topics: &BTreeSet<TopicId>) -> Result<StartOffsets, ErrorCode> {
+    pub(super) fn start_offsets(&self, topics: &BTreeSet<TopicId>) -> Result<StartOffsets, ErrorCode> {
         let image = self.broker.metadata.image();
         self.shards.lease.check(&image)?;
         let queues: BTreeSet<&str> = groups_with(&image, TOPICS).collect();
@@ -134,50 +132,21 @@ impl Queues {
                 for (key, offset) in
                     machine.start_offsets().filter(|(key, _)| topics.contains(&key.id.topic_id))
                 {
-                    found.offsets.push((key.id, offset));
+                    let hold = match key.kind {
+                        Kind::Jobs => {
+                            found.offsets.push((key.id, offset));
+                            Hold::Jobs(key.group.clone())
+                        }
+                        Kind::Letters => Hold::Letters(key.group.clone()),
+                    };
                     if queues.contains(&*key.group) {
-                        found.holds.push((key.id, Hold::Jobs(key.group.clone()), offset));
+                        found.holds.push((key.id, hold, offset));
                     }
                 }
                 machine.is_loaded().then_some(()).ok_or(ErrorCode::CoordinatorLoadInProgress)
             })?;
             found.shards.push(index);
         }
-        for queue in queues {
-            // This fails unless this broker coordinates the redrives, and their hold then stays where it is.
-            let Ok(offsets) = self.redriven_offsets(&image, queue).await else { continue };
-            let wanted = offsets.into_iter().filter(|(id, _)| topics.contains(&id.topic_id));
-            found.holds.extend(wanted.map(|(id, offset)| (id, Hold::Letters(queue.into()), offset)));
-        }
         Ok(found)
     }
-
-    /// The offsets at which the next redrive of `queue` starts.
-    async fn redriven_offsets(
-        &self,
-        image: &Image,
-        queue: &str,
-    ) -> Result<Vec<(TopicIdPartition, Offset)>, ErrorCode> {
-        let group_id = &redrive_group(queue);
-        let request =
-            FetchGroup { group_id, member_id: None, member_epoch: -1, topics: None, require_stable: false };
-        let shard = self.broker.groups.shard_of(image, group_id)?;
-        let mut offsets = Vec::new();
-        for topic in shard.inspect(|machine| machine.fetch_offsets(image, &request)).await?? {
-            let Some(topic_id) = image.topic_id(&topic.name) else { continue };
-            for fetched in topic.partitions {
-                offsets.push((TopicIdPartition { topic_id, partition: fetched.partition }, fetched.offset));
-            }
-        }
-        Ok(offsets)
-    }
-}
-
-/// The brokers that know how far the dead letters in `topic` were redriven.
-fn redrive_coordinators(image: &Image, topic: &Topic) -> Vec<BrokerId> {
-    let coordinator = |hold: &Hold| match hold {
-        Hold::Jobs(_) => None,
-        Hold::Letters(queue) => StateTopic::GROUPS.coordinator_of(image, &redrive_group(queue)).ok(),
-    };
-    topic.settings.load().holds.holds.iter().filter_map(coordinator).collect()
 }

@@ -9,7 +9,7 @@ use ottla_groups_core::Topics;
 use ottla_groups_core::share::each_partition;
 use ottla_metadata::diagnostics::{PartitionLag, TotalLag, Unread};
 use ottla_node::metrics::Exposition;
-use ottla_queues_core::ShareKey;
+use ottla_queues_core::{ShareKey, is_paused};
 use ottla_types::share::{DueJobs, RecordCounts};
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -78,15 +78,22 @@ impl Queues {
                     for (group, found) in machine.share_groups() {
                         keys.extend(
                             each_partition(&found.state.initialized)
-                                .map(|id| ShareKey { group: group.clone(), id }),
+                                .map(|id| ShareKey::of_jobs(group.clone(), id)),
                         );
                     }
                 });
                 let _ = inspected.await;
             }
+            let mut groups: Vec<_> = keys.iter().map(|key| key.group.clone()).collect();
+            groups.dedup();
             for some in self.track(keys).chunks(CONCURRENT_SAMPLES) {
                 self.sample(some).await;
             }
+            // The count also finishes interrupted retries, and lets retention have the letters that were dealt with.
+            for some in groups.chunks(CONCURRENT_SAMPLES) {
+                join_all(some.iter().map(|group| self.count_dead(group))).await;
+            }
+            self.unload_unused_letters();
         }
     }
 
@@ -154,6 +161,14 @@ impl Queues {
             }
         }
         causes
+    }
+
+    /// The paused groups that had waiting jobs at the last sample, each with their number.
+    pub fn paused(&self) -> Vec<(String, u64)> {
+        let groups = self.samples_by_group().into_iter();
+        let waiting = groups
+            .map(|(group, samples)| (group.to_string(), total_counts(&samples).available.unsigned_abs()));
+        waiting.filter(|(group, jobs)| *jobs > 0 && is_paused(&self.broker.metadata.image(), group)).collect()
     }
 
     pub(super) fn write_group_metrics(&self, out: &mut Exposition) {

@@ -11,6 +11,7 @@ use ottla_metadata::diagnostics::TotalLag;
 use ottla_metadata::memory::{Charge, Use};
 use ottla_node::process::blocking;
 use ottla_protocol::cluster_admin::activity::{Activity, GroupActivity};
+use ottla_queues_core::is_paused;
 use std::cmp::Reverse;
 use std::ops::Range;
 use std::sync::Arc;
@@ -117,6 +118,8 @@ impl Draft {
             lags = topics.into_iter().map(|topic| (topic.clone(), None)).collect();
         }
         let GroupSummary { group_type: kind, state, members, .. } = *group;
+        let is_paused = kind == GroupType::Share && is_paused(image, group.group_id);
+        let state = if is_paused { "Paused" } else { state };
         self.rows.push(Row { id: group.group_id.clone(), kind, state, members, lags, is_measured });
     }
 

@@ -10,6 +10,9 @@ pub struct JobQueue {
     pub prefetch: usize,
     pub is_ordered: bool,
     pub max_in_flight: Option<usize>,
+    /// An administrator changes single jobs. The pure model then checks the counts and the order, which the history
+    /// cannot derive.
+    pub is_managed: bool,
     /// Faults and administrative changes begin at this time, because some promises need a calm cluster.
     pub first_fault_ms: u64,
     /// No worker runs during these times. The first begins before the faults, and the second after them.
@@ -21,12 +24,17 @@ impl Scenario {
         self.jobs.iter().flat_map(|jobs| &jobs.absences_ms).any(|absence| absence.contains(&now_ms()))
     }
 
+    pub fn has_managed_jobs(&self) -> bool {
+        self.jobs.as_ref().is_some_and(|jobs| jobs.is_managed)
+    }
+
     pub(super) fn declare_job_queue(&mut self) {
         let first_fault_ms = random_range(11_000..16_000);
         self.jobs = Some(JobQueue {
             prefetch: random_range(1..=4),
             is_ordered: random_bool(0.5),
             max_in_flight: random_bool(0.4).then(|| random_range(2..=5)),
+            is_managed: false,
             first_fault_ms,
             absences_ms: [
                 first_fault_ms - 2_500..first_fault_ms + random_range(0..3_000),
@@ -44,6 +52,7 @@ impl Scenario {
             // Nearly every job takes a request and a write of its own.
             self.producers[0].max_pause_ms *= 3;
             self.partitions = 3;
+            self.jobs.iter_mut().for_each(|jobs| jobs.is_managed = random_bool(0.5));
         }
     }
 }

@@ -53,6 +53,9 @@ pub async fn run(scenario: Scenario, history: SharedHistory) {
     }
     if scenario.has_queue {
         administrator.configure_group(queue::GROUP, queue::settings(&scenario)).await;
+        if scenario.has_managed_jobs() {
+            administrator.configure_group(queues::BYSTANDER, queue::settings(&scenario)).await;
+        }
         queue::start(&session, &scenario).await;
     }
     let administrator = tokio::spawn(administrator.run());

@@ -113,7 +113,7 @@ spec:
                     nullable: true
                     type: integer
                   redrive:
-                    description: Any token, such as a date. Each new token returns the dead letters to this group, and to no other share group. Removing the token cancels a running redrive.
+                    description: Any token, such as a date. Each new token makes the dead jobs due again, for this group alone. Removing the token cancels a running redrive.
                     maxLength: 63
                     minLength: 1
                     nullable: true
@@ -235,7 +235,7 @@ spec:
                     format: int64
                     type: integer
                   skipped:
-                    description: Number of jobs that cannot return, because their record is gone or their letter is malformed.
+                    description: Number of jobs that cannot return, because their record or partition is gone or their letter is malformed.
                     format: int64
                     type: integer
                   token:

@@ -147,7 +147,7 @@ pub trait Brokers: Send + Sync {
     fn alter_groups(&self, changes: BTreeMap<String, ConfigChange>) -> AdminFuture<'_, Refusals>;
     /// Asks the coordinator of a group, which need not exist. `None` if the broker is too old.
     fn queue_status(&self, id: String) -> AdminFuture<'_, Option<QueueStatus>>;
-    /// Runs one bounded step of a redrive. After an error, nothing has been produced.
+    /// Runs one bounded step of a redrive, which can be repeated after an error.
     fn redrive(&self, step: RedriveStep) -> AdminFuture<'_, RedriveOutcome>;
     /// Describes all mirrors.
     fn mirrors(&self) -> AdminFuture<'_, Vec<MirrorStatus>>;

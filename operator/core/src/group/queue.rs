@@ -34,8 +34,8 @@ pub struct Queue {
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(range(min = 0, max = 1_000_000_000))]
     pub prefetch: Option<i32>,
-    /// Any token, such as a date. Each new token returns the dead letters to this group, and to no other share
-    /// group. Removing the token cancels a running redrive.
+    /// Any token, such as a date. Each new token makes the dead jobs due again, for this group
+    /// alone. Removing the token cancels a running redrive.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(length(min = 1, max = 63), regex(pattern = "^[-A-Za-z0-9_.:]+$"))]
     pub redrive: Option<String>,
@@ -51,7 +51,7 @@ pub struct RedriveStatus {
     pub phase: RedrivePhase,
     /// Number of jobs that were returned to the queue. An interrupted step may be missing from the counts.
     pub redriven: i64,
-    /// Number of jobs that cannot return, because their record is gone or their letter is malformed.
+    /// Number of jobs that cannot return, because their record or partition is gone or their letter is malformed.
     pub skipped: i64,
     /// The reason why the redrive waits or has failed.
     #[serde(default, skip_serializing_if = "Option::is_none")]

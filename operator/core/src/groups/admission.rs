@@ -6,7 +6,6 @@ use crate::group::Group;
 use crate::teams::{self, Admission, Team};
 use ottla_types::acl::Operation;
 use ottla_types::share::{DEAD_LETTER_COPY, DEAD_LETTER_TOPIC, FILTER, TOPICS};
-use std::collections::BTreeSet;
 
 pub(super) fn check_id(group: &Group, teams: &[Team]) -> Result<(), String> {
     match Admission::of(teams, group)? {
@@ -42,24 +41,6 @@ pub(super) fn lost_keys(group: &Group, teams: &[Team], current: &Properties) -> 
     ];
     let lost = checks.into_iter().filter(|(key, result)| result.is_err() && manages(group, key));
     lost.map(|(key, _)| key).collect()
-}
-
-/// The topics to which a redrive may produce. Fails if it would store its progress in another team's group.
-pub(super) fn redrive_topics(
-    group: &Group,
-    teams: &[Team],
-    wanted: &Properties,
-) -> Result<BTreeSet<String>, String> {
-    let mut topics: BTreeSet<_> = settings::declared_topics(wanted).map(str::to_owned).collect();
-    if let Some(admission) = Admission::of(teams, group)? {
-        let progress_group = format!("{}.redrive", group.group_id());
-        if !admission.owns_group(&progress_group) {
-            let why = teams::foreign_name(&progress_group, "groupPrefixes", &admission.team.group_prefixes);
-            return Err(format!("the progress cannot be stored, because the group {why}"));
-        }
-        topics.retain(|topic| admission.may_use_topic(topic, Operation::Write));
-    }
-    Ok(topics)
 }
 
 fn manages(group: &Group, key: &str) -> bool {

@@ -1,12 +1,10 @@
-//! Decides when a redrive runs, which letters it reads and where it may produce.
+//! Decides when a redrive runs, and which letters it takes.
 //!
-//! The end of the dead-letter topic is stored before anything is produced, so a job that fails again does not
-//! circle. Anyone who can write a letter chooses its headers, so each step is checked in a dry run first.
+//! The end of the dead-letter topic is stored before any job returns, so a job that fails again does not circle.
 
-use super::{GroupsView, admission, settings};
+use super::{GroupsView, settings};
 use crate::config::Properties;
 use crate::group::{Group, RedrivePhase, RedriveStatus};
-use std::collections::BTreeSet;
 
 const KEPT_TOKENS: usize = 10;
 
@@ -18,7 +16,6 @@ pub struct RedriveStep {
     pub topic_id: String,
     /// The end of the letters by partition. The first step has none, and only looks them up.
     pub end_offsets: Vec<i64>,
-    pub allowed_topics: BTreeSet<String>,
 }
 
 /// The result of a [`RedriveStep`].
@@ -31,13 +28,8 @@ pub enum RedriveOutcome {
         counts: RedriveCounts,
         is_complete: bool,
     },
-    /// Nothing was produced, so the step can be repeated.
+    /// The step has to be repeated, for this reason.
     Postponed(String),
-    /// A repetition would fail again, or could duplicate jobs.
-    Failed {
-        counts: RedriveCounts,
-        message: String,
-    },
 }
 
 /// The amounts that one step adds to the [`RedriveStatus`].
@@ -45,21 +37,6 @@ pub enum RedriveOutcome {
 pub struct RedriveCounts {
     pub redriven: u64,
     pub skipped: u64,
-}
-
-impl RedriveStep {
-    /// Checks the topics that the letters of a dry run name.
-    ///
-    /// # Errors
-    /// The message for the status, if the step must not run.
-    pub fn check_sources<'a>(&self, mut topics: impl Iterator<Item = &'a str>) -> Result<(), String> {
-        let Some(topic) = topics.find(|topic| !self.allowed_topics.contains(*topic)) else { return Ok(()) };
-        Err(format!(
-            "a letter names the topic {topic:?}, which is not in spec.queue.topics or not writable for this \
-             namespace; use `ottla group redrive`, or skip the letter by resetting the offsets of group {}.redrive",
-            self.group_id
-        ))
-    }
 }
 
 impl RedriveStatus {
@@ -79,10 +56,6 @@ impl RedriveStatus {
                 }
             }
             RedriveOutcome::Postponed(message) => self.explain(&message),
-            RedriveOutcome::Failed { counts, message } => {
-                self.add(counts);
-                self.fail(&message);
-            }
         }
     }
 
@@ -100,7 +73,6 @@ impl RedriveStatus {
         self.explain(message);
     }
 
-    /// A message can quote a header of any length.
     fn explain(&mut self, message: &str) {
         self.message = Some(message.chars().take(crate::conditions::MESSAGE_CHARS).collect());
     }
@@ -156,6 +128,5 @@ fn next_step(
         dead_letter_topic: name.clone(),
         topic_id: id.clone(),
         end_offsets: status.end_offsets.clone(),
-        allowed_topics: admission::redrive_topics(group, &view.teams, wanted)?,
     })
 }

@@ -1,5 +1,6 @@
 //! `ottla consume` prints records to stdout.
 
+mod environment;
 mod exec;
 mod pipe;
 mod queue;
@@ -19,6 +20,7 @@ use ottla_decode::{self as decode, Formats, Side};
 use ottla_schemas::Reading;
 use ottla_types::TopicPartition;
 use render::Renderer;
+pub(crate) use render::with_contents;
 use std::collections::BTreeMap;
 use std::io::{IsTerminal, Write};
 use std::sync::Arc;
@@ -36,6 +38,7 @@ Examples:
   ottla consume orders --keys --decode               binary numbers and escaped JSON as text
   ottla consume orders --format '%p:%o %k=%v\\n'
   ottla consume orders --queue packers               share the records with other consumers
+  ottla consume jobs --queue jobs -j 4 --exec ./job  work on four jobs at once
 
 Placeholders: %t topic, %p partition, %o offset, %k key, %v value, %h headers, %T timestamp in milliseconds, \
 %d date and time, %K and %V key and value size (-1 if null), %% a percent sign, and \\n, \\t, \\0.
@@ -94,25 +97,13 @@ pub(crate) struct ConsumeArgs {
     null: String,
     /// Print keys, values and headers as the console shows them: Avro and Protobuf as JSON, binary numbers as
     /// digits, and other binary data as hex. The options for schemas imply this.
-    #[arg(long, conflicts_with = "exec", help_heading = "Decoding")]
+    #[arg(long, help_heading = "Decoding")]
     decode: bool,
     /// Decode keys as auto, text, integer, float or hex. Implies --decode.
-    #[arg(
-        long,
-        value_name = "FORMAT",
-        conflicts_with = "exec",
-        conflicts_with = "key_source",
-        help_heading = "Decoding"
-    )]
+    #[arg(long, value_name = "FORMAT", conflicts_with = "key_source", help_heading = "Decoding")]
     key_as: Option<decode::Format>,
     /// Decode values as auto, text, integer, float or hex. Implies --decode.
-    #[arg(
-        long,
-        value_name = "FORMAT",
-        conflicts_with = "exec",
-        conflicts_with = "value_source",
-        help_heading = "Decoding"
-    )]
+    #[arg(long, value_name = "FORMAT", conflicts_with = "value_source", help_heading = "Decoding")]
     value_as: Option<decode::Format>,
     /// Skip aborted and open transactions (isolation.level=read_committed).
     #[arg(long)]
@@ -121,13 +112,19 @@ pub(crate) struct ConsumeArgs {
     #[arg(long, value_name = "GROUP", value_parser = NonEmptyStringValueParser::new(), help_heading = "Queue",
         conflicts_with_all = POSITION_OPTIONS)]
     queue: Option<String>,
-    /// Run this shell command for each record, with the value on stdin. Exit code 0 accepts the record, 65
-    /// rejects it, and others release it for a retry.
+    /// Run this shell command for each record, with the value or the --format on stdin. Exit code 0 accepts the
+    /// record, 65 rejects it, and others release it for a retry.
     #[arg(long, value_name = "COMMAND", value_parser = NonEmptyStringValueParser::new(), help_heading = "Queue",
         requires = "queue", conflicts_with_all = POSITION_OPTIONS,
-        conflicts_with_all = ["format", "keys", "headers", "offsets", "timestamps", "null"],
-        conflicts_with_all = ["schema_registry", "value_source", "key_source"])]
+        conflicts_with_all = ["keys", "headers", "offsets", "timestamps", "null"])]
     exec: Option<String>,
+    /// Run this many commands at once, each as a member of the group.
+    #[arg(short = 'j', long, value_name = "N", default_value_t = 1, requires = "exec", help_heading = "Queue",
+        value_parser = clap::value_parser!(u16).range(1..=200))]
+    concurrency: u16,
+    /// Stop a command after this time and release its record, or `none` [default: 1h, or the lock if that is longer].
+    #[arg(long, value_name = "DURATION", value_parser = time_limit, requires = "exec", help_heading = "Queue")]
+    time_limit: Option<Duration>,
     /// Suppress progress and summary messages.
     #[arg(short, long)]
     quiet: bool,
@@ -176,7 +173,7 @@ impl ConsumeArgs {
             offsets: self.offsets,
             timestamps: self.timestamps,
             null: self.null.clone(),
-            escapes: std::io::stdout().is_terminal(),
+            escapes: self.exec.is_none() && std::io::stdout().is_terminal(),
         })
     }
 }
@@ -204,6 +201,16 @@ fn seconds(text: &str) -> Result<Duration, &'static str> {
     let seconds =
         text.parse::<f64>().ok().filter(|seconds| *seconds >= 0.0).ok_or("must be a number of seconds")?;
     Ok(Duration::from_secs_f64(seconds.min(1e9)))
+}
+
+fn time_limit(text: &str) -> Result<Duration, String> {
+    if text == "none" {
+        return Ok(Duration::MAX);
+    }
+    match time::parse_duration(text)? {
+        0 => Err("must be longer than 0, or none".to_owned()),
+        ms => Ok(Duration::from_millis(ms.unsigned_abs())),
+    }
 }
 
 pub(crate) async fn run(args: Box<ConsumeArgs>) -> anyhow::Result<()> {

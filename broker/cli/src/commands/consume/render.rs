@@ -152,6 +152,17 @@ impl Renderer {
         self.json(out, topic, *partition, record, Some(json!(delivery_count)))
     }
 
+    /// A key or a value as a command gets it. Fails if it cannot be decoded as the options demand.
+    pub(super) fn decoded(&self, record: &FetchedRecord, side: Side) -> Result<Option<Bytes>, String> {
+        let bytes = if side == Side::Key { &record.key } else { &record.value };
+        let (Some(reading), Some(stored)) = (&self.reading, bytes) else { return Ok(bytes.clone()) };
+        let decoded = reading.part(side, stored, &record.headers).decode();
+        match decoded.failure() {
+            Some(reason) => Err(format!("the record cannot be decoded, because {reason}")),
+            None => Ok(Some(Bytes::copy_from_slice(&decoded.text()))),
+        }
+    }
+
     fn json(
         &self,
         out: &mut impl Write,
@@ -261,17 +272,21 @@ impl Renderer {
     }
 }
 
-fn with_contents(mut object: Map<String, Value>, record: &FetchedRecord) -> Value {
+pub(crate) fn with_contents(mut object: Map<String, Value>, record: &FetchedRecord) -> Value {
     insert(&mut object, "key", record.key.as_ref());
     insert(&mut object, "value", record.value.as_ref());
+    object.insert("headers".to_owned(), headers_json(record));
+    Value::Object(object)
+}
+
+pub(super) fn headers_json(record: &FetchedRecord) -> Value {
     let header = |(name, value): &(String, Option<Bytes>)| {
         let mut header = Map::new();
         header.insert("name".to_owned(), json!(name));
         insert(&mut header, "value", value.as_ref());
         Value::Object(header)
     };
-    object.insert("headers".to_owned(), record.headers.iter().map(header).collect());
-    Value::Object(object)
+    record.headers.iter().map(header).collect()
 }
 
 /// Inserts valid UTF-8 under `name`, and other bytes as base64 under `{name}_base64`.

@@ -2,13 +2,13 @@
 
 pub(crate) mod describe;
 mod offsets_file;
-pub(crate) mod redrive;
 mod reset;
 mod selection;
 pub(crate) mod share;
 pub(crate) mod share_summary;
 
 use super::coordinators;
+use super::queue::redrive;
 use crate::args::{ConnectArgs, OutputArgs};
 use crate::exit::failed_change;
 use crate::output::{self, Table, note};
@@ -40,7 +40,7 @@ enum GroupCommand {
     Delete(DeleteArgs),
     /// Delete a group's offsets for topics that it no longer subscribes to.
     DeleteOffsets(DeleteOffsetsArgs),
-    /// Produce a share group's dead letters to their original partitions.
+    /// Make the dead jobs of a share group due again, for that group alone.
     Redrive(RedriveArgs),
 }
 
@@ -80,12 +80,8 @@ struct DeleteOffsetsArgs {
 
 #[derive(Debug, Args)]
 #[group(skip)]
-#[command(
-    after_help = "By default, every group of a topic sees the redriven records as new ones. The consumer \
-    group GROUP.redrive stores the progress, so the next redrive continues after them."
-)]
 struct RedriveArgs {
-    /// Hide the records from the other share groups. Their topics need ottla.delivery.group.enable=true.
+    /// Has no effect, because no other group gets the jobs.
     #[arg(long)]
     only_this_group: bool,
     #[command(flatten)]
@@ -99,7 +95,7 @@ pub(crate) async fn run(args: GroupArgs) -> anyhow::Result<()> {
         GroupCommand::ResetOffsets(args) => reset::run(*args).await,
         GroupCommand::Delete(args) => delete(args).await,
         GroupCommand::DeleteOffsets(args) => delete_offsets(args).await,
-        GroupCommand::Redrive(args) => redrive::run(args.redrive, args.only_this_group).await,
+        GroupCommand::Redrive(args) => redrive::run(args.redrive).await,
     }
 }
 

@@ -3,6 +3,7 @@
 use super::describe::{HIDDEN_TOPICS_NOTE, heading};
 use crate::output::{self, Table, note};
 use crate::time::format_duration;
+use ottla_admin::jobs::Delivery;
 use ottla_admin::lag::{self, QueueLag};
 use ottla_admin::text::abbreviate;
 use ottla_client::{Admin, ApiError, ClientError, DueJobs, GroupDescription, QueueStatus, ShareOffset};
@@ -27,6 +28,8 @@ pub(crate) struct Figures {
     pub(crate) dead: Option<i64>,
     pub(crate) due: Option<i64>,
     behind_key: Option<i64>,
+    given_up: Option<i64>,
+    filtered: Option<i64>,
     oldest_due_ms: Option<i64>,
     is_estimate: Option<bool>,
 }
@@ -41,7 +44,9 @@ impl Figures {
             in_flight: counts.map(|counts| counts.in_flight),
             delayed: counts.map(|counts| counts.delayed),
             archiving: counts.map(|counts| counts.archiving),
-            dead: counts.map(|counts| counts.dead),
+            dead: jobs.and_then(|jobs| jobs.dead),
+            given_up: counts.map(|counts| counts.dead),
+            filtered: jobs.and_then(|jobs| jobs.filtered),
             due: jobs.map(|jobs| jobs.due),
             behind_key: jobs.map(|jobs| jobs.behind_key),
             oldest_due_ms: jobs.and_then(|jobs| jobs.oldest_age_ms),
@@ -67,6 +72,8 @@ impl Figures {
         for (name, count) in self.counts() {
             object[name] = json!(count);
         }
+        object["given_up"] = json!(self.given_up);
+        object["filtered"] = json!(self.filtered);
         object["oldest_due_ms"] = json!(self.oldest_due_ms);
         object["estimate"] = json!(self.is_estimate);
         object
@@ -91,18 +98,27 @@ pub(crate) struct Summary {
     pub(crate) group: GroupDescription,
     pub(crate) lag: QueueLag,
     pub(crate) status: Option<QueueStatus>,
+    /// A user who may only describe the group still gets the rest.
+    delivery: Result<Delivery, ClientError>,
 }
 
 impl Summary {
     pub(crate) async fn read(admin: &Admin, group: GroupDescription) -> Result<Self, ClientError> {
         let deadline = Instant::now() + LEADER_WAIT;
         let mut lag = lag::of_queue(admin, &group).await?;
-        while failures(&lag).any(|(_, error)| error.code.is_retriable()) && Instant::now() < deadline {
+        let is_incomplete = |lag: &QueueLag| {
+            let mut due = lag.offsets.values().flatten().filter_map(|offset| offset.due.as_ref());
+            // A broker that reports the one figure counts the dead jobs too.
+            due.any(|due| due.dead.is_none() && due.filtered.is_some())
+                || failures(lag).any(|(_, error)| error.code.is_retriable())
+        };
+        while is_incomplete(&lag) && Instant::now() < deadline {
             tokio::time::sleep(RETRY_INTERVAL).await;
             lag = lag::of_queue(admin, &group).await?;
         }
         let status = admin.queue_status(&group.id).await?;
-        Ok(Self { group, lag, status })
+        let delivery = Delivery::read(admin, &group.id).await;
+        Ok(Self { group, lag, status, delivery })
     }
 
     /// A sentence for each partition that the totals lack.
@@ -128,6 +144,8 @@ impl Summary {
             delayed: sum(|row| row.delayed),
             archiving: sum(|row| row.archiving),
             dead: sum(|row| row.dead),
+            given_up: sum(|row| row.given_up),
+            filtered: sum(|row| row.filtered),
             due: sum(|row| row.due).map(within_limit),
             behind_key: sum(|row| row.behind_key),
             oldest_due_ms: lag.age_ms,
@@ -188,6 +206,7 @@ impl Summary {
             "max_in_flight": status.and_then(|status| status.max_in_flight),
             "dead_letter_topic": status.and_then(|status| status.dead_letter_topic.as_ref()),
             "dead_letter_problem": status.and_then(|status| status.dead_letter_problem.as_ref()),
+            "delivery": self.delivery.as_ref().ok(),
             "partitions": partitions.collect::<Value>(),
         }))
     }
@@ -198,6 +217,7 @@ impl Summary {
         if let Some(status) = &self.status {
             print_status(status)?;
         }
+        self.print_delivery(totals.filtered)?;
         let bounded = |is_complete: bool, count: i64| {
             if is_complete { count.to_string() } else { format!("at least {count}") }
         };
@@ -221,6 +241,21 @@ impl Summary {
             note!("{HIDDEN_TOPICS_NOTE}");
         }
         Ok(())
+    }
+
+    fn print_delivery(&self, filtered: Option<i64>) -> std::io::Result<()> {
+        let delivery = match &self.delivery {
+            Ok(delivery) => delivery,
+            Err(error) => return field("Delivery", &format!("{UNKNOWN} ({error})")),
+        };
+        let filter = if delivery.filter.is_empty() { "none" } else { &delivery.filter };
+        match filtered.filter(|records| *records > 0 || !delivery.filter.is_empty()) {
+            Some(records) => {
+                field("Filter", &format!("{filter}; {} skipped", output::count(records as usize, "record")))?
+            }
+            None => field("Filter", filter)?,
+        }
+        delivery.rows().iter().try_for_each(|(name, value)| field(name, value))
     }
 
     fn table(&self) -> Table {
@@ -250,7 +285,6 @@ impl Summary {
     }
 }
 
-/// Leaves out what the group does not use.
 fn print_status(status: &QueueStatus) -> std::io::Result<()> {
     if !status.topics.is_empty() {
         field("Topics", &status.topics.join(", "))?;
@@ -261,10 +295,7 @@ fn print_status(status: &QueueStatus) -> std::io::Result<()> {
     if let Some(limit) = status.max_in_flight {
         field("Limit", &format!("{limit} in flight"))?;
     }
-    if status.is_paused {
-        field("Paused", "yes")?;
-    }
-    Ok(())
+    field("Paused", if status.is_paused { "yes" } else { "no" })
 }
 
 fn field(name: &str, value: &str) -> std::io::Result<()> {

@@ -18,8 +18,13 @@ use clap::{Args, ValueEnum};
 use deliveries::{Deliveries, Sent};
 use encoding::Encoding;
 use input::{Format, LineReader};
-use ottla_client::{Acks, ClientError, OutgoingRecord, Producer, ProducerOptions};
+use ottla_client::{
+    Acks, Admin, Client, ClientError, ConfigResource, OutgoingRecord, Producer, ProducerOptions,
+};
 use ottla_records::Compression;
+use ottla_records::delivery::DELIVER_AFTER;
+use ottla_types::ErrorCode;
+use ottla_types::share::QUEUE_TOPIC_DEFAULT;
 use placement::{PartitionerArg, Placement};
 use std::io::IsTerminal;
 use std::path::PathBuf;
@@ -86,6 +91,9 @@ pub(crate) struct ProduceArgs {
     /// Record timestamp, as a Unix time or as 2026-11-22T20:15:00Z [default: now].
     #[arg(long, value_parser = time::parse)]
     timestamp: Option<i64>,
+    /// Make queues deliver the records this much later, as in 30s or 2h.
+    #[arg(long, value_name = "DURATION", value_parser = time::parse_duration, conflicts_with = "timestamp")]
+    delay: Option<i64>,
     /// Format of each input line.
     #[arg(short, long, value_enum, default_value_t = Format::Text)]
     format: Format,
@@ -142,6 +150,9 @@ pub(crate) async fn run(args: ProduceArgs) -> anyhow::Result<()> {
     check_usage(&args)?;
     let encoding = Encoding::load(&args).await?;
     let client = args.connect.connect().await?;
+    if args.delay.is_some() {
+        require_delays(&client, &args.topic).await?;
+    }
     let placement = Placement::choose(&client, &args).await?;
     if let Some(timestamp_ms) = args.timestamp.filter(|_| !args.quiet) {
         note!("the records get the timestamp {}", time::format(timestamp_ms));
@@ -183,6 +194,26 @@ impl ProduceArgs {
 }
 
 /// Refuses options that the chosen input would ignore.
+/// The brokers take the header for an ordinary one in a topic without delays, whose jobs would then run at once.
+async fn require_delays(client: &Client, topic: &str) -> anyhow::Result<()> {
+    let (key, default) = QUEUE_TOPIC_DEFAULT;
+    let admin = Admin::new(client.clone());
+    match admin.describe_configs(&ConfigResource::topic(topic), Some(&[key.to_owned()]), false).await {
+        Ok(entries) if entries.iter().any(|entry| entry.value.as_deref() != Some("0")) => {}
+        // A producer needs no such permission, and the topic of a declared queue refuses a delay that it cannot keep.
+        Err(error) if error.code() == Some(ErrorCode::TopicAuthorizationFailed) => {
+            note!("note: whether topic {topic:?} allows delays was not checked: {error}");
+        }
+        Err(error) => {
+            return Err(error).context("--delay needs a topic that exists; see `ottla queue create`");
+        }
+        Ok(_) => {
+            bail!("topic {topic:?} allows no delays; run `ottla config set topic/{topic} {key}={default}`")
+        }
+    }
+    Ok(())
+}
+
 fn check_usage(args: &ProduceArgs) -> anyhow::Result<()> {
     let (is_json, has_text_options) =
         (args.format == Format::Json, args.key_separator.is_some() || args.null.is_some());
@@ -191,6 +222,11 @@ fn check_usage(args: &ProduceArgs) -> anyhow::Result<()> {
     }
     if is_json && has_text_options {
         bail!(Usage("--key-separator and --null do not apply to --format json"));
+    }
+    if is_json && args.delay.is_some() {
+        bail!(Usage(
+            "--delay would count from the timestamps of JSON lines; give them the header ottla-deliver-at"
+        ));
     }
     if args.file.is_some() && (is_json || has_text_options) {
         bail!(Usage("--file sends one record as it is; to parse the file's lines, use `< FILE` instead"));
@@ -282,6 +318,7 @@ fn template(args: &ProduceArgs) -> OutgoingRecord {
             .headers
             .iter()
             .map(|(name, value)| (name.clone(), Some(value.clone().into())))
+            .chain(args.delay.map(|ms| (DELIVER_AFTER.to_owned(), Some(ms.to_string().into()))))
             .collect(),
         timestamp: args.timestamp,
     }

@@ -8,9 +8,12 @@ use super::plan::Plan;
 use crate::commands::group::share::warn_about_dead_letter_topic;
 use crate::exit::Usage;
 use crate::output::{self, note};
-use anyhow::bail;
+use anyhow::{Context, bail};
 use clap::Args;
-use ottla_types::share::PAUSED;
+use ottla_client::{ClientError, JobQuery};
+use ottla_types::ErrorCode;
+use ottla_types::jobs::{JobState, Verb};
+use ottla_types::share::{DEAD_LETTER_TOPIC, PAUSED};
 
 #[derive(Debug, Args)]
 pub(super) struct AlterArgs {
@@ -30,6 +33,13 @@ pub(super) async fn run(args: AlterArgs) -> anyhow::Result<()> {
         bail!(Usage("nothing to change; see `ottla queue alter --help`"));
     }
     let queue = Queue::existing(args.target).await?;
+    let former_letters = dead_letter_topic_of(&queue.settings)
+        .filter(|former| changes.get(DEAD_LETTER_TOPIC).is_some_and(|topic| topic != *former));
+    if let Some(former) = former_letters.filter(|_| queue.is_declared())
+        && has_dead_jobs(&queue).await.with_context(|| format!("cannot look for dead jobs in {former:?}"))?
+    {
+        bail!("the queue has dead jobs in {former:?}, which it would lose; retry or discard them first");
+    }
     let plan = Plan::new(&queue.admin, &changes, &args.options).await?;
     plan.execute(&queue, changes.clone()).await?;
     plan.print_topics()?;
@@ -37,11 +47,28 @@ pub(super) async fn run(args: AlterArgs) -> anyhow::Result<()> {
     if let Some(topic) = dead_letter_topic_of(&changes).filter(|_| !queue.is_declared()) {
         warn_about_dead_letter_topic(&queue.admin, &queue.name, topic).await;
     }
+    if let Some(former) = former_letters {
+        note!("note: the queue no longer keeps the letters in {former:?} from retention");
+    }
     if !topics.is_empty() {
         note_former_topics(&queue, &topics);
         await_counts(&queue, &topics, plan.partitions).await?;
     }
     Ok(())
+}
+
+async fn has_dead_jobs(queue: &Queue) -> Result<bool, ClientError> {
+    let look = async {
+        let query = JobQuery { limit: 1, ..JobQuery::of_all(&queue.name, JobState::Dead, Verb::List) };
+        let mut pass = queue.admin.jobs(query).await?;
+        while pass.advance().await?.is_some() {}
+        Ok::<_, ClientError>(pass.tally.total() > 0)
+    };
+    // A deleted topic has no letters, and must not keep the queue from getting another one.
+    look.await.or_else(|error| match error.code() {
+        Some(ErrorCode::UnknownTopicOrPartition) => Ok(false),
+        _ => Err(error),
+    })
 }
 
 fn note_former_topics(queue: &Queue, topics: &[String]) {

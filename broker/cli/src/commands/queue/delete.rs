@@ -1,6 +1,6 @@
 //! `ottla queue delete` removes a queue's declaration, then its group, and then its other settings.
 //!
-//! The progress of redrives stays with the dead-letter topic, so that a new queue of this name repeats no letter.
+//! What has become of its dead jobs stays with the dead-letter topic, so a new queue of this name repeats no letter.
 
 use super::Target;
 use super::current::{Queue, Settings, dead_letter_topic_of, topics_of};

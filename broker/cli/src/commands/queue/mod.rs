@@ -1,17 +1,21 @@
 //! `ottla queue` manages job queues. A queue is a share group whose settings name its topics.
 
 mod alter;
+mod change;
 mod create;
 mod current;
 mod delete;
+mod jobs;
 mod list;
 mod options;
 mod plan;
+pub(super) mod redrive;
 
-use super::group::{describe, redrive};
+use super::group::describe;
 use crate::args::ConnectArgs;
 use clap::builder::NonEmptyStringValueParser;
 use clap::{Args, Subcommand};
+use ottla_types::jobs::{JobState, Verb};
 
 const EXAMPLES: &str = "\
 Examples:
@@ -20,7 +24,10 @@ Examples:
   ottla queue alter emails --max-in-flight 10
   ottla queue pause emails
   ottla queue describe emails
-  ottla queue redrive emails                       try the dead jobs again
+  ottla queue jobs emails --state dead             with their last errors
+  ottla queue retry emails emails/0/17             try one dead job again
+  ottla queue redrive emails                       try all dead jobs again
+  ottla queue cancel emails --key user-7           drop the delayed jobs of a key
   ottla queue delete emails                        keep its topics";
 
 #[derive(Debug, Args)]
@@ -45,8 +52,20 @@ enum QueueCommand {
     Pause(Target),
     /// Deliver the jobs of a paused queue again.
     Resume(Target),
-    /// Return a queue's dead letters to it.
-    Redrive(RedriveArgs),
+    /// List the due, running, delayed and dead jobs, with their attempts, next times and last errors.
+    Jobs(jobs::JobsArgs),
+    /// Make chosen dead jobs due again, for this queue alone.
+    Retry(change::ChangeArgs),
+    /// Make all dead jobs due again, for this queue alone.
+    Redrive(redrive::RedriveArgs),
+    /// Give up chosen dead jobs for good.
+    Discard(change::ChangeArgs),
+    /// Make chosen delayed jobs due now.
+    Run(change::ChangeArgs),
+    /// Drop chosen delayed jobs without a dead letter.
+    Cancel(change::ChangeArgs),
+    /// Drop all due and delayed jobs without dead letters. Running and dead jobs stay.
+    Purge(change::PurgeArgs),
     /// Delete a queue that has no workers, with its settings and progress. Its topics stay.
     #[command(visible_alias = "rm")]
     Delete(Target),
@@ -61,20 +80,6 @@ struct Target {
     connect: ConnectArgs,
 }
 
-#[derive(Debug, Args)]
-#[group(skip)]
-#[command(
-    after_help = "Consumer groups of the topics see the redriven records in any case. The consumer group \
-    GROUP.redrive stores the progress, so the next redrive continues after them."
-)]
-struct RedriveArgs {
-    /// Deliver the records to the other share groups of their topics too.
-    #[arg(long)]
-    all_groups: bool,
-    #[command(flatten)]
-    redrive: redrive::RedriveArgs,
-}
-
 pub(crate) async fn run(args: QueueArgs) -> anyhow::Result<()> {
     match args.command {
         QueueCommand::Create(args) => create::run(args).await,
@@ -83,7 +88,13 @@ pub(crate) async fn run(args: QueueArgs) -> anyhow::Result<()> {
         QueueCommand::Alter(args) => alter::run(args).await,
         QueueCommand::Pause(target) => alter::set_paused(target, true).await,
         QueueCommand::Resume(target) => alter::set_paused(target, false).await,
-        QueueCommand::Redrive(args) => redrive::run(args.redrive, !args.all_groups).await,
+        QueueCommand::Jobs(args) => jobs::run(args).await,
+        QueueCommand::Retry(args) => change::run(args, JobState::Dead, Verb::Retry).await,
+        QueueCommand::Redrive(args) => redrive::run(args).await,
+        QueueCommand::Discard(args) => change::run(args, JobState::Dead, Verb::Discard).await,
+        QueueCommand::Run(args) => change::run(args, JobState::Delayed, Verb::Retry).await,
+        QueueCommand::Cancel(args) => change::run(args, JobState::Delayed, Verb::Discard).await,
+        QueueCommand::Purge(args) => change::purge(args).await,
         QueueCommand::Delete(target) => delete::run(target).await,
     }
 }

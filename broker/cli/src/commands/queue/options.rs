@@ -4,7 +4,10 @@ use super::current::Settings;
 use crate::commands::group::share::OFFSET_RESET;
 use crate::time::parse_duration;
 use clap::Args;
-use ottla_types::share::{DEAD_LETTER_TOPIC, FILTER, KEY_ORDER, MAX_IN_FLIGHT, PREFETCH, TOPICS};
+use ottla_types::share::{
+    BACKOFF, DEAD_LETTER_TOPIC, DELIVERY_LIMIT, FILTER, KEY_ORDER, LOCK_DURATION, MAX_BACKOFF, MAX_IN_FLIGHT,
+    PREFETCH, TOPICS, UNLIMITED_DELIVERIES,
+};
 use std::collections::BTreeSet;
 
 #[derive(Debug, Args)]
@@ -24,9 +27,12 @@ pub(super) struct QueueOptions {
     /// Delay before the first retry, which doubles with each further one [new queue: 1s].
     #[arg(long, value_name = "DURATION", value_parser = parse_duration)]
     backoff: Option<i64>,
-    /// Number of attempts after which a job is dead [new queue: the brokers' limit, usually 5].
-    #[arg(long, value_name = "N")]
-    max_deliveries: Option<u32>,
+    /// Longest delay before a retry [new queue: 1h].
+    #[arg(long, value_name = "DURATION", value_parser = parse_duration)]
+    max_backoff: Option<i64>,
+    /// Number of attempts after which a job is dead, or `unlimited` [new queue: 36, which last for a day].
+    #[arg(long, value_name = "N", value_parser = attempts)]
+    max_deliveries: Option<i16>,
     /// Time that a worker has for a job, unless it renews the lock; usually from 15s to 12h [new queue: 5m].
     #[arg(long, value_name = "DURATION", value_parser = parse_duration)]
     lock: Option<i64>,
@@ -56,9 +62,10 @@ impl QueueOptions {
         let all = [
             (TOPICS, Some(topics).filter(|list| !list.is_empty())),
             (OFFSET_RESET, self.from.clone()),
-            ("ottla.share.retry.backoff.ms", text(self.backoff)),
-            ("share.delivery.count.limit", text(self.max_deliveries)),
-            ("share.record.lock.duration.ms", text(self.lock)),
+            (BACKOFF, text(self.backoff)),
+            (MAX_BACKOFF, text(self.max_backoff)),
+            (DELIVERY_LIMIT, text(self.max_deliveries)),
+            (LOCK_DURATION, text(self.lock)),
             (PREFETCH, text(self.prefetch)),
             (KEY_ORDER, text(self.order_by_key)),
             (MAX_IN_FLIGHT, text(self.max_in_flight)),
@@ -71,6 +78,15 @@ impl QueueOptions {
 
 fn text(value: Option<impl ToString>) -> Option<String> {
     value.map(|value| value.to_string())
+}
+
+fn attempts(text: &str) -> Result<i16, String> {
+    let number = if text.eq_ignore_ascii_case("unlimited") { Ok(UNLIMITED_DELIVERIES) } else { text.parse() };
+    let most = UNLIMITED_DELIVERIES - 1;
+    number
+        .ok()
+        .filter(|attempts| *attempts >= 1)
+        .ok_or_else(|| format!("must be from 1 to {most}, or unlimited"))
 }
 
 fn topic(text: &str) -> Result<String, &'static str> {

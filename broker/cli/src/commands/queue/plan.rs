@@ -6,13 +6,12 @@ use crate::output::{self, note};
 use anyhow::{Context, ensure};
 use ottla_client::{Admin, AlterOp, ConfigEntry, ConfigResource, NewTopic, TopicDescription};
 use ottla_types::share::{
-    ACCEPTS_DEAD_LETTERS, DEAD_LETTER_TOPIC, GROUP_HEADER_ENABLE, QUEUE_TOPIC_DEFAULTS, TOPICS,
-    UNFINISHED_BYTES,
+    ACCEPTS_DEAD_LETTERS, DEAD_LETTER_TOPIC, QUEUE_TOPIC_DEFAULT, TOPICS, UNFINISHED_BYTES,
 };
 use ottla_types::{ErrorCode, tier};
 
 const MAX_MESSAGE_BYTES: &str = "max.message.bytes";
-const MAX_DELAY: &str = "ottla.delivery.max.delay.ms";
+const MAX_DELAY: &str = QUEUE_TOPIC_DEFAULT.0;
 
 #[derive(Default)]
 pub(super) struct Plan {
@@ -45,7 +44,7 @@ impl Plan {
             } else {
                 let count = partitions.unwrap_or(1);
                 plan.partitions += count as usize;
-                plan.new_topics.push(new_topic(name, count, &QUEUE_TOPIC_DEFAULTS));
+                plan.new_topics.push(new_topic(name, count, &[QUEUE_TOPIC_DEFAULT]));
             }
         }
         if let Some(name) = dead_letter_topic_of(settings) {
@@ -116,9 +115,7 @@ impl Plan {
 
     /// A user who may declare a queue need not be allowed to change its topics, so a failure is only reported.
     async fn allow_delays(&self, admin: &Admin) {
-        let defaults = QUEUE_TOPIC_DEFAULTS.into_iter().filter(|(key, _)| *key == MAX_DELAY);
-        let changes: Vec<_> =
-            defaults.map(|(key, value)| (key.to_owned(), AlterOp::Set(value.to_owned()))).collect();
+        let changes = [(MAX_DELAY.to_owned(), AlterOp::Set(QUEUE_TOPIC_DEFAULT.1.to_owned()))];
         for topic in &self.without_delays {
             if let Err(error) = admin.alter_configs(&ConfigResource::topic(topic), &changes, false).await {
                 note!(
@@ -207,13 +204,8 @@ fn shortcoming(topic: &str, entry: &ConfigEntry) -> Option<String> {
              `ottla config delete topic/{topic} {UNFINISHED_BYTES}`"
         ));
     }
-    let (key, value) = QUEUE_TOPIC_DEFAULTS.into_iter().find(|(key, _)| *key == entry.key)?;
-    if !matches!(entry.value.as_deref(), Some("0" | "false")) {
-        return None;
-    }
-    let effect = match key {
-        GROUP_HEADER_ENABLE => "a redrive needs --all-groups",
-        _ => "producers cannot delay jobs",
-    };
-    Some(format!("in topic {topic:?}, {effect} until you run `ottla config set topic/{topic} {key}={value}`"))
+    let (key, value) = QUEUE_TOPIC_DEFAULT;
+    (entry.key == key && entry.value.as_deref() == Some("0")).then(|| {
+        format!("in topic {topic:?}, producers cannot delay jobs until you run `ottla config set topic/{topic} {key}={value}`")
+    })
 }

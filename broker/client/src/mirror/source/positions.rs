@@ -10,10 +10,13 @@ use kafka_protocol::messages::offset_fetch_request::OffsetFetchRequestGroup;
 use kafka_protocol::messages::offset_fetch_response::OffsetFetchResponseGroup;
 use kafka_protocol::messages::{GroupId, OffsetFetchRequest};
 use ottla_protocol::ApiKey;
+use ottla_protocol::cluster_admin::from_bytes;
 use ottla_protocol::newer_messages::DescribeShareGroupOffsetsRequest;
 use ottla_protocol::newer_messages::describe_share_group_offsets_request::DescribeShareGroupOffsetsRequestGroup;
 use ottla_protocol::newer_messages::describe_share_group_offsets_response::DescribeShareGroupOffsetsResponseGroup;
+use ottla_types::ErrorCode;
 use ottla_types::TopicPartition;
+use ottla_types::share::LetterStarts;
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
@@ -145,6 +148,19 @@ fn start_offsets(group: &DescribeShareGroupOffsetsResponseGroup) -> Positions {
             };
             offsets.insert(TopicPartition::new(topic.topic_name.as_str(), partition.partition_index), start);
         }
+    }
+    let Some(json) = group.unknown_tagged_fields.get(&LetterStarts::TAG) else { return Ok(offsets) };
+    let letters: LetterStarts = from_bytes(json).map_err(|reason| ClientError::Protocol {
+        what: format!("the dead letters of {:?}", &*group.group_id),
+        reason,
+    })?;
+    for (partition, offset) in (0..).zip(letters.offsets) {
+        let Some(offset) = offset else {
+            return check_offsets(&group.group_id, ErrorCode::CoordinatorNotAvailable.code())
+                .map(|()| offsets);
+        };
+        let start = CommittedOffset { offset, leader_epoch: -1, metadata: LetterStarts::MARK.to_owned() };
+        offsets.entry(TopicPartition::new(&letters.topic, partition)).or_insert(start);
     }
     Ok(offsets)
 }

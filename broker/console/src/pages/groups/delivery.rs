@@ -5,13 +5,14 @@
 use super::page_url;
 use crate::error::{Error, Result};
 use crate::params::url;
-use crate::view::format::count;
+use crate::view::format::{capitalized, count};
 use crate::view::layout::Page;
 use crate::view::{Tone, badge, form, name, notice, section, table};
 use crate::visit::{Done, Visit};
 use maud::{Markup, html};
+use ottla_admin::jobs::Delivery;
 use ottla_client::{AlterOp, ConfigResource};
-use ottla_types::share::{FILTER, KEY_ORDER, MAX_IN_FLIGHT, PAUSED, QueueStatus};
+use ottla_types::share::{FILTER, MAX_IN_FLIGHT, PAUSED, QueueStatus};
 use std::collections::BTreeMap;
 
 const RESTORED: &str =
@@ -28,10 +29,9 @@ async fn read(visit: &Visit, keys: &[&str]) -> Result<BTreeMap<String, String>> 
     Ok(entries.into_iter().map(|entry| (entry.key, entry.value.unwrap_or_default())).collect())
 }
 
-pub async fn summary(visit: &Visit, status: &QueueStatus) -> Markup {
+pub async fn summary(visit: &Visit, status: &QueueStatus, filtered: Option<i64>) -> Markup {
     // A user who may only describe the group still gets the rest of the page.
-    let settings = read(visit, &[FILTER, KEY_ORDER]).await;
-    let value = |key: &str| Some(settings.as_ref().ok()?.get(key)?.trim());
+    let settings = Delivery::read(visit.admin(), visit.params.text("id")).await.map_err(Error::from);
     let unknown = html! { "Unknown" @if let Err(error) = &settings { small { (error.message) } } };
     let toggled = (!status.is_paused).to_string();
     let toggle_url = url("/groups/pause", &[("id", visit.params.text("id")), ("paused", &toggled)]);
@@ -48,21 +48,23 @@ pub async fn summary(visit: &Visit, status: &QueueStatus) -> Markup {
         }
         tr {
             td { "Filter" }
-            td { @match value(FILTER) {
-                Some("") => "None",
-                Some(filter) => code { (name(filter)) },
-                None => (unknown),
-            } }
+            td {
+                @match settings.as_ref().map(|settings| settings.filter.as_str()) {
+                    Ok("") => "None",
+                    Ok(filter) => code { (name(filter)) },
+                    Err(_) => (unknown),
+                }
+                @if let Some(records) = filtered.filter(|records| *records > 0) {
+                    small { (count(records, "record")) " skipped" }
+                }
+            }
             td.number { (form::link(visit, "Change filter", &page_url(visit, "filter"))) }
         }
-        tr {
-            td { "Order per key" }
-            td { @match value(KEY_ORDER) {
-                Some(enabled) if enabled.eq_ignore_ascii_case("true") => "Yes",
-                Some(_) => "No",
-                None => (unknown),
-            } }
-            td {}
+        @match &settings {
+            Ok(settings) => @for (title, value) in settings.rows() {
+                tr { td { (title) } td { (capitalized(&value)) } td {} }
+            },
+            Err(_) => tr { td { "Order, lock and retries" } td { (unknown) } td {} },
         }
     };
     section("Delivery", table(&["Setting", "Value", ""], rows))

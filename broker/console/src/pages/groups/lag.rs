@@ -51,7 +51,7 @@ const OF_QUEUE: &[Column<Row>] = &[
     Column::Number("Behind key", |row| row.jobs.behind_key()?.try_into().ok()),
     Column::Number("In flight", |row| row.jobs.in_flight()?.try_into().ok()),
     Column::Number("Delayed", |row| row.jobs.delayed()?.try_into().ok()),
-    Column::Number("Given up", |row| row.jobs.dead()?.try_into().ok()),
+    Column::Number("Dead", |row| row.jobs.dead()?.try_into().ok()),
 ];
 
 /// The assigned topics that the user may describe. The broker does not filter the assignments of a classic group.
@@ -181,6 +181,7 @@ pub async fn page(visit: &Visit) -> Result<Page> {
         has_hidden_topics,
     });
     totals.extend(queue.iter().flat_map(Queue::figures));
+    let filtered = queue.as_ref().and_then(Queue::filtered);
     let notices = queue.map(|queue| queue.notices()).unwrap_or_default();
     let none =
         empty("No offsets yet", "Partitions appear when the group is assigned one, or commits an offset.");
@@ -188,7 +189,7 @@ pub async fn page(visit: &Visit) -> Result<Page> {
     let body = html! {
         div.stack { (notices) (warnings) }
         (figures(&totals))
-        @if let Some(status) = &status { (delivery::summary(visit, status).await) }
+        @if let Some(status) = &status { (delivery::summary(visit, status, filtered).await) }
         (graph::section(
             visit,
             "Over time",

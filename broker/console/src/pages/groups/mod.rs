@@ -1,7 +1,8 @@
 //! The list of consumer groups and queues, the frame of a group's pages, and its members.
 
-pub mod dead_letters;
 pub mod delivery;
+pub mod job_changes;
+pub mod jobs;
 pub mod lag;
 mod queue;
 pub mod reset;
@@ -171,7 +172,7 @@ fn page_url(visit: &Visit, page: &str) -> String {
 fn frame(visit: &Visit, group: &GroupDescription, body: Markup) -> Page {
     let pages = [("Lag", "show"), ("Members", "members")]
         .into_iter()
-        .chain(is_queue(group).then_some(("Dead letters", "dead-letters")));
+        .chain(is_queue(group).then_some(("Jobs", "jobs")));
     let body = html! {
         p.summary {
             (state(&group.state)) span { (kind(group.kind)) @if !is_queue(group) { " protocol" } }

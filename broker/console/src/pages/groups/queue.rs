@@ -38,7 +38,7 @@ impl Jobs {
     }
 
     pub fn dead(&self) -> Option<i64> {
-        Some(self.counts?.dead)
+        self.due.as_ref()?.dead
     }
 
     fn is_estimate(&self) -> bool {
@@ -87,6 +87,10 @@ impl Queue<'_> {
         }
     }
 
+    pub fn filtered(&self) -> Option<i64> {
+        self.sum(|jobs| jobs.due.as_ref()?.filtered)
+    }
+
     pub fn figures(&self) -> [(&'static str, String); 6] {
         let is_estimate = self.partitions.iter().any(|jobs| jobs.is_estimate());
         [
@@ -95,7 +99,7 @@ impl Queue<'_> {
             ("Behind key", or_dash(self.sum(Jobs::behind_key).map(number))),
             ("In flight", or_dash(self.sum(Jobs::in_flight).map(number))),
             ("Delayed", or_dash(self.sum(Jobs::delayed).map(number))),
-            ("Given up", or_dash(self.sum(Jobs::dead).map(number))),
+            ("Dead", or_dash(self.sum(Jobs::dead).map(number))),
         ]
     }
 

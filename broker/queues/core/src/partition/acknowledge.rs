@@ -5,12 +5,16 @@
 
 use super::locks::Lock;
 use super::ranges::{ALL, len};
-use super::{Attempts, SharePartition};
+use super::{Attempts, SharePartition, reason_of};
 use crate::holder::{LockKind, Pin};
-use crate::{Cause, RecordState};
+use crate::memory::GROWTH_PERCENT;
+use crate::{Cause, Note, RecordState};
 use ottla_groups_core::Refusal;
-use ottla_types::{ErrorCode, Offset, Timestamps};
+use ottla_types::jobs::MAX_RETRY_AFTER_MS;
+use ottla_types::share::UNLIMITED_DELIVERIES;
+use ottla_types::{ErrorCode, Offset, TimestampMs, Timestamps};
 use std::ops::Range;
+use std::sync::Arc;
 
 /// A member that closes has usually just prefetched its records, so a record's first closes use no delivery.
 const FORGIVEN_CLOSES: i8 = 6;
@@ -18,6 +22,10 @@ const FORGIVEN_CLOSES: i8 = 6;
 const FORGIVEN_CLOSES_OF_JOBS: i8 = 2;
 /// A late acknowledgement is awaited for this long after the lock has expired.
 pub const OVERDUE_MS: u64 = 12 * 3_600_000;
+
+/// The retries of a share-partition keep no further reasons at this size. Letters have twice as much room.
+const MAX_RETRY_REASON_BYTES: usize = 2 << 20;
+const INTERRUPTED: &str = "A crash, a close or an expired lock has ended its last attempt.";
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum SessionEnd {
@@ -30,11 +38,21 @@ pub enum SessionEnd {
 }
 
 /// Consecutive records with one type of acknowledgement for all, or one for each.
-#[derive(Debug, Clone, Copy)]
+#[derive(Debug, Clone, Copy, Default)]
 pub struct Acknowledgement<'a> {
     pub first_offset: Offset,
     pub last_offset: Offset,
     pub types: &'a [i8],
+    /// Why the released or rejected records have failed.
+    pub reason: Option<&'a str>,
+    /// Replaces the backoff of the released records.
+    pub retry_after_ms: Option<i64>,
+}
+
+/// Consecutive records of a batch that have the same type.
+struct Run {
+    offsets: Range<Offset>,
+    kind: i8,
 }
 
 impl Acknowledgement<'_> {
@@ -49,7 +67,7 @@ impl Acknowledgement<'_> {
     pub fn validate(all: &[Self], is_renewal: bool) -> Result<(), Refusal> {
         let (known, mut next) = (Self::GAP..=if is_renewal { Self::RENEW } else { Self::REJECT }, 0);
         let invalid = |message| Err(Refusal::new(ErrorCode::InvalidRequest, message));
-        for Self { first_offset, last_offset, types } in all.iter().copied() {
+        for Self { first_offset, last_offset, types, .. } in all.iter().copied() {
             if first_offset < next || !(first_offset..Offset::MAX).contains(&last_offset) {
                 return invalid("The acknowledgement batches must ascend without overlap.");
             }
@@ -64,10 +82,10 @@ impl Acknowledgement<'_> {
         Ok(())
     }
 
-    fn runs(&self) -> impl Iterator<Item = (Range<Offset>, i8)> {
+    fn runs(&self) -> impl Iterator<Item = Run> {
         self.types.chunk_by(i8::eq).scan(self.first_offset, |next, run| {
             let end = if self.types.len() == 1 { self.last_offset + 1 } else { *next + run.len() as i64 };
-            Some((std::mem::replace(next, end)..end, run[0]))
+            Some(Run { offsets: std::mem::replace(next, end)..end, kind: run[0] })
         })
     }
 }
@@ -84,27 +102,29 @@ impl SharePartition {
     ) -> Result<bool, Refusal> {
         self.handle_timeout(now);
         let runs = || all.iter().flat_map(Acknowledgement::runs);
-        if !self.config.may_renew && runs().any(|(_, kind)| kind == Acknowledgement::RENEW) {
+        if !self.config.may_renew && runs().any(|run| run.kind == Acknowledgement::RENEW) {
             return Err(Refusal::new(
                 ErrorCode::InvalidRecordState,
                 "share.renew.acknowledge.enable is false for this group.",
             ));
         }
-        let not_held = runs().find(|(offsets, kind)| {
+        let not_held = runs().find(|Run { offsets, kind }| {
             let held = self.acquired.held_by(member, offsets.clone())
                 + self.overdue.held_by(member, offsets.clone());
             *kind != Acknowledgement::GAP && held < len(offsets)
         });
         if not_held.is_none() || self.config.has_job_rules {
-            for (offsets, kind) in runs() {
-                self.apply(member, offsets.clone(), kind, is_closing, now);
+            for (batch, Run { offsets, kind }) in
+                all.iter().flat_map(|batch| batch.runs().map(move |run| (batch, run)))
+            {
+                self.apply(member, batch, Run { offsets: offsets.clone(), kind }, is_closing, now);
                 if not_held.is_some() && kind == Acknowledgement::ACCEPT {
                     self.note_success(offsets);
                 }
             }
             self.changed();
         }
-        if let Some((offsets, _)) = not_held {
+        if let Some(Run { offsets, .. }) = not_held {
             let message = format!(
                 "The member does not hold all of offsets {} to {}; a lock may have expired.",
                 offsets.start,
@@ -112,7 +132,7 @@ impl SharePartition {
             );
             return Err(Refusal::new(ErrorCode::InvalidRecordState, message));
         }
-        Ok(runs().any(|(_, kind)| kind != Acknowledgement::RENEW))
+        Ok(runs().any(|run| run.kind != Acknowledgement::RENEW))
     }
 
     fn pin_holders(&self, offsets: Range<Offset>, is_selected: impl Fn(&Lock) -> bool) -> Vec<Pin> {
@@ -120,7 +140,15 @@ impl SharePartition {
         locks.filter(|(_, lock)| is_selected(lock)).map(|(_, lock)| Pin::new(&lock.holder)).collect()
     }
 
-    fn apply(&mut self, member: &str, offsets: Range<Offset>, kind: i8, is_closing: bool, now: Timestamps) {
+    fn apply(
+        &mut self,
+        member: &str,
+        batch: &Acknowledgement<'_>,
+        run: Run,
+        is_closing: bool,
+        now: Timestamps,
+    ) {
+        let Run { offsets, kind } = run;
         let _pins = (kind == Acknowledgement::RENEW).then(|| self.pin_holders(offsets.clone(), |_| true));
         let mut locks = self.acquired.take(offsets.clone(), |lock| lock.is_of(member));
         for (offsets, lock) in self.overdue.take(offsets, |lock| lock.is_of(member)) {
@@ -144,12 +172,41 @@ impl SharePartition {
             match kind {
                 // franz-go releases all prefetched records as it closes, and nothing tells those from failed ones.
                 Acknowledgement::RELEASE if is_closing => self.close(offsets, &lock, now),
-                Acknowledgement::RELEASE => self.retry(offsets, attempts, now),
-                Acknowledgement::REJECT => self.give_up(offsets, attempts.count, Cause::Rejected),
+                Acknowledgement::RELEASE => {
+                    let delay_ms = batch.retry_after_ms.filter(|_| self.config.has_notes);
+                    let own_time = delay_ms.map(|ms| now.wall_ms + ms.clamp(0, MAX_RETRY_AFTER_MS));
+                    self.note_failure(&offsets, batch.reason, own_time.is_some(), self.is_at_limit(attempts));
+                    self.retry(offsets, attempts, own_time, now);
+                }
+                Acknowledgement::REJECT => {
+                    self.note_failure(&offsets, batch.reason, false, true);
+                    self.give_up(offsets, attempts.count, Cause::Rejected);
+                }
                 Acknowledgement::RENEW => self.lock(offsets, lock, now),
                 _ => self.settle(offsets),
             }
         }
+    }
+
+    /// Replaces what is known about the previous failure.
+    fn note_failure(
+        &mut self,
+        offsets: &Range<Offset>,
+        reason: Option<&str>,
+        has_own_time: bool,
+        is_dead: bool,
+    ) {
+        if !self.config.has_notes || reason.is_none() && !has_own_time && self.notes.ranges() == 0 {
+            return;
+        }
+        let fits = |reason: &&str| {
+            let bytes = self.notes.reason_bytes() + reason.len() * len(offsets) as usize;
+            let has_room = bytes < MAX_RETRY_REASON_BYTES && self.charge.account.may_grow(GROWTH_PERCENT);
+            has_room || is_dead && bytes < 2 * MAX_RETRY_REASON_BYTES
+        };
+        let reason =
+            reason.map(reason_of).filter(|reason| !reason.is_empty()).filter(fits).map(Arc::<str>::from);
+        self.change_notes(offsets.clone(), |note| Note { reason: reason.clone(), has_own_time, ..note });
     }
 
     /// Handles the refused ACCEPT of a member whose expired record another member has taken. A job that is longer than
@@ -230,18 +287,29 @@ impl SharePartition {
         if lock.kind != LockKind::Isolated {
             count = count.min(self.config.delivery_limit - 1);
         }
-        self.retry(
-            offsets,
-            Attempts { count, interruptions: lock.attempts.interruptions.saturating_add(1) },
-            now,
-        );
+        let attempts = Attempts { count, interruptions: lock.attempts.interruptions.saturating_add(1) };
+        let is_dead = self.is_at_limit(attempts);
+        self.note_failure(&offsets, is_dead.then_some(INTERRUPTED), false, is_dead);
+        self.retry(offsets, attempts, None, now);
+    }
+
+    const fn is_at_limit(&self, attempts: Attempts) -> bool {
+        attempts.count >= self.config.delivery_limit && self.config.delivery_limit != UNLIMITED_DELIVERIES
     }
 
     /// `attempts` includes the delivery that has failed.
-    fn retry(&mut self, offsets: Range<Offset>, attempts: Attempts, now: Timestamps) {
-        if attempts.count >= self.config.delivery_limit {
+    fn retry(
+        &mut self,
+        offsets: Range<Offset>,
+        attempts: Attempts,
+        own_time: Option<TimestampMs>,
+        now: Timestamps,
+    ) {
+        if self.is_at_limit(attempts) {
             return self.give_up(offsets, attempts.count, Cause::DeliveryLimit);
         }
-        self.delay(offsets, attempts, self.config.retry_at(attempts.count, now.wall_ms));
+        // The protocol cannot count further deliveries.
+        let attempts = Attempts { count: attempts.count.min(i16::MAX - 1), ..attempts };
+        self.delay(offsets, attempts, own_time.or_else(|| self.config.retry_at(attempts.count, now.wall_ms)));
     }
 }

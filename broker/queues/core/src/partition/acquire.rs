@@ -1,6 +1,5 @@
 //! Locks records for a member, lowest offset first.
 
-use super::examine::MAX_RANGES;
 use super::locks::Lock;
 use super::ranges::len;
 use super::{Attempts, STEP_BYTES, SharePartition, Wait};
@@ -12,6 +11,8 @@ use std::sync::Arc;
 
 /// As in Kafka, a first retry after a release is not slowed down.
 const MIN_THROTTLED_COUNT: i16 = 2;
+/// However many attempts a record has, a poison record is singled out from this one on.
+const MAX_UNTHROTTLED_COUNT: i16 = 5;
 /// The pause after an obstacle whose end is not reported.
 const PAUSE_MS: i64 = 50;
 
@@ -80,8 +81,8 @@ impl SharePartition {
             if log.bytes >= STEP_BYTES + grant.bytes && !log.has_just_read(self.next_offset()) {
                 break;
             }
-            let Some(batch) = self.next_batch(log, now.wall_ms)? else { continue };
-            let Some((mut offsets, attempts)) = self.first_range_in(&batch) else { continue };
+            let Some((batch, end)) = self.next_batch(log, now.wall_ms)? else { continue };
+            let Some((mut offsets, attempts)) = self.first_range_before(end) else { continue };
             if self.must_hold_back(offsets.start) {
                 return Err(Wait::Pause);
             }
@@ -96,7 +97,7 @@ impl SharePartition {
                 room = room.min(limits.max_records);
             }
             room = room.min(if is_last { 1 } else { throttle.unwrap_or(room) });
-            if grant.records >= room || !is_empty && (is_last || !fits) {
+            if grant.records >= room || !is_empty && (is_last || !fits) || !grant.can_take(&batch) {
                 break;
             }
             offsets.end = offsets.end.min(offsets.start + room - grant.records);
@@ -142,7 +143,7 @@ impl SharePartition {
 
     /// Bounds the memory. Acknowledgements can split the ranges further, so at last only the oldest record is retried.
     fn must_hold_back(&self, offset: Offset) -> bool {
-        let is_fragmented = self.ranges() >= 2 * MAX_RANGES
+        let is_fragmented = self.ranges() >= self.max_split_ranges()
             && self.delayed.first_offset().is_some_and(|first| first < offset);
         is_fragmented || offset >= self.delivered_end && self.is_full()
     }
@@ -157,7 +158,8 @@ impl SharePartition {
 
     /// From half of the delivery limit, each attempt has half as many records, which singles out a poison record.
     fn throttle(&self, count: i16, batch: &LogBatch) -> Option<i64> {
-        let excess = count - ((self.config.delivery_limit + 1) / 2).max(MIN_THROTTLED_COUNT);
+        let half = self.config.delivery_limit.saturating_add(1) / 2;
+        let excess = count - half.clamp(MIN_THROTTLED_COUNT, MAX_UNTHROTTLED_COUNT);
         (excess >= 0).then(|| (self.retry_records.max(len(&batch.offsets())) >> (excess + 1).min(31)).max(1))
     }
 }

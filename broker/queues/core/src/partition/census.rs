@@ -3,6 +3,7 @@
 //! It has two results: the jobs that the share-partition has not examined, and the jobs, examined or not, whose delay
 //! has not ended. Neither depends on acknowledgements, so each record is read only once.
 
+use super::Notes;
 use super::ranges::len;
 use crate::{Config, Lookup};
 use ottla_types::{Offset, TimestampMs};
@@ -14,6 +15,10 @@ const BUCKET_MS: i64 = if cfg!(test) { 160 } else { 1_000 };
 const MAX_BUCKETS: usize = if cfg!(test) { 16 } else { 1_024 };
 const MAX_SPANS: usize = if cfg!(test) { 4 } else { 128 };
 const ENTRY_BYTES: usize = 24;
+
+const fn bucket_of(at: TimestampMs) -> TimestampMs {
+    at.saturating_add(BUCKET_MS - 1) / BUCKET_MS * BUCKET_MS
+}
 
 #[derive(Debug, Clone, Copy)]
 pub(super) struct Span {
@@ -104,7 +109,7 @@ impl Census {
     }
 
     pub fn add_delayed(&mut self, at: TimestampMs, offset: Offset) {
-        let bucket = at.saturating_add(BUCKET_MS - 1) / BUCKET_MS * BUCKET_MS;
+        let bucket = bucket_of(at);
         self.first_delayed_offset = self.first_delayed_offset.min(offset);
         if bucket >= self.horizon {
             self.beyond_horizon += 1;
@@ -119,8 +124,28 @@ impl Census {
         }
     }
 
+    /// Reports that a job has left the schedule before its time.
+    pub fn remove_delayed(&mut self, at: TimestampMs, offset: Offset) {
+        let bucket = bucket_of(at);
+        let jobs = if bucket >= self.horizon {
+            Some(&mut self.beyond_horizon)
+        } else {
+            self.buckets.get_mut(&bucket)
+        };
+        if let Some(jobs) = jobs.filter(|_| offset < self.end_offset) {
+            *jobs = (*jobs - 1).max(0);
+        }
+    }
+
     /// Counts the delayed jobs of the next `offsets`.
-    pub fn pass(&mut self, lookup: &Lookup, offsets: &Range<Offset>, reads_delays: bool, now: TimestampMs) {
+    pub fn pass(
+        &mut self,
+        lookup: &Lookup,
+        offsets: &Range<Offset>,
+        reads_delays: bool,
+        notes: &Notes,
+        now: TimestampMs,
+    ) {
         assert_eq!(offsets.start, self.end_offset, "the census skips or repeats records");
         self.end_offset = offsets.end;
         let (Lookup::Batch(batch), true) = (lookup, reads_delays) else { return };
@@ -128,7 +153,7 @@ impl Census {
             self.buckets.pop_first();
         }
         for record in batch.jobs(offsets) {
-            if let Some(at) = record.deliver_at.filter(|at| *at > now) {
+            if let Some(at) = record.deliver_at.filter(|at| *at > now && !notes.is_withdrawn(record.offset)) {
                 self.add_delayed(at, record.offset);
             }
         }

@@ -8,14 +8,13 @@
 
 use super::ranges::ALL;
 use super::{Attempts, SharePartition, Wait};
-use crate::{Log, Lookup};
+use crate::{Log, Lookup, ReturnedJob};
 use ottla_types::{Offset, fail_point};
 use rangemap::RangeSet;
 use std::collections::{BTreeMap, BTreeSet};
 use std::ops::Range;
 
-/// A run is a range of unfinished records with one key. No further keys are read at this many runs,
-pub(super) const MAX_RUNS: usize = 16_384;
+/// A run is a range of unfinished records with one key. No further keys are read at [`crate::Config::max_ranges`] runs,
 /// nor once the group uses this percentage of the free memory, unless there are very few.
 const MEMORY_PERCENT: usize = 100;
 const GUARANTEED_RUNS: usize = 16;
@@ -31,6 +30,8 @@ pub(super) struct Keys {
     /// The records that have finished since the last write began, and those in that write.
     pub unwritten: RangeSet<Offset>,
     pub unconfirmed: RangeSet<Offset>,
+    /// The keys of which a record was locked when an earlier one returned, each with the locked offset.
+    running: BTreeMap<u64, Offset>,
 }
 
 impl Keys {
@@ -38,8 +39,18 @@ impl Keys {
         self.runs.len() * RUN_BYTES
     }
 
+    /// The only record of this key that may be delivered.
     fn first_of(&self, key: u64) -> Option<Offset> {
-        self.starts_by_key.range((key, 0)..=(key, Offset::MAX)).next().map(|(_, start)| *start)
+        let lowest =
+            || self.starts_by_key.range((key, 0)..=(key, Offset::MAX)).next().map(|(_, start)| *start);
+        self.running.get(&key).copied().or_else(lowest)
+    }
+
+    /// Whether any of these records holds back its key, or may do so.
+    pub fn has(&self, offsets: &Range<Offset>) -> bool {
+        self.unwritten.overlaps(offsets)
+            || self.unconfirmed.overlaps(offsets)
+            || !self.overlapping(offsets).is_empty()
     }
 
     fn insert(&mut self, run: Range<Offset>, key: u64) {
@@ -62,8 +73,8 @@ impl Keys {
         earlier.take_while(|(run, _)| run.end > offsets.start).collect()
     }
 
-    /// Returns the records that are now the first of these keys.
-    fn remove(&mut self, offsets: &Range<Offset>) -> Vec<Offset> {
+    /// Returns the keys of these records.
+    fn remove(&mut self, offsets: &Range<Offset>) -> Vec<u64> {
         let runs = self.overlapping(offsets);
         for (run, key) in &runs {
             self.runs.remove(&run.start);
@@ -71,7 +82,7 @@ impl Keys {
             self.insert(run.start..offsets.start, *key);
             self.insert(offsets.end..run.end, *key);
         }
-        runs.iter().filter_map(|(_, key)| self.first_of(*key)).collect()
+        runs.into_iter().map(|(_, key)| key).collect()
     }
 }
 
@@ -93,16 +104,57 @@ impl SharePartition {
         }
     }
 
+    /// Puts returned jobs in front of their keys, unless a job of the key is running. That one keeps its turn.
+    pub(super) fn insert_keys(&mut self, jobs: &[ReturnedJob]) {
+        let Some(keys) = &mut self.keys else { return };
+        for (locked, _) in self.acquired.within(ALL) {
+            for (run, key) in keys.overlapping(&locked) {
+                keys.running.insert(key, run.start.max(locked.start));
+            }
+        }
+        if jobs.iter().any(|job| !job.has_copy) {
+            // The keys of these jobs are only in the log.
+            let running = std::mem::take(&mut keys.running);
+            self.forget_keys();
+            self.keys.iter_mut().for_each(|keys| keys.running.clone_from(&running));
+            return;
+        }
+        let mut overtaken = Vec::new();
+        for job in jobs.iter().filter(|job| job.offset < keys.end_offset).collect::<Vec<_>>() {
+            if let Some(key) = job.key_hash {
+                overtaken.extend(keys.first_of(key));
+                keys.insert(job.offset..job.offset + 1, key);
+            }
+        }
+        overtaken.into_iter().for_each(|offset| self.block_followers(&(offset..offset + 1)));
+    }
+
+    /// Reports that records wait again. If they were locked in front of a returned job, that has its turn now.
+    pub(super) fn stop_running(&mut self, offsets: &Range<Offset>) {
+        let Some(keys) = self.keys.as_mut().filter(|keys| !keys.running.is_empty()) else { return };
+        let freed: Vec<_> = keys.running.extract_if(.., |_, locked| offsets.contains(locked)).collect();
+        let firsts: Vec<_> = freed.into_iter().filter_map(|(key, _)| keys.first_of(key)).collect();
+        firsts.into_iter().for_each(|first| self.unblock(first));
+    }
+
+    fn unblock(&mut self, offset: Offset) {
+        for (offsets, attempts) in self.behind_key.take(offset..offset + 1, |_| true) {
+            self.available.insert(offsets, attempts);
+        }
+    }
+
     /// Reports that the last [`Self::take_update`] is stored.
     pub fn handle_stored(&mut self) {
         let Some(keys) = &mut self.keys else { return };
+        let mut changed = Vec::new();
         for finished in std::mem::take(&mut keys.unconfirmed) {
-            for first in keys.remove(&finished) {
-                for (offsets, attempts) in self.behind_key.take(first..first + 1, |_| true) {
-                    self.available.insert(offsets, attempts);
-                }
-            }
+            changed.extend(keys.remove(&finished));
+            changed.extend(
+                keys.running.extract_if(.., |_, locked| finished.contains(locked)).map(|(key, _)| key),
+            );
         }
+        let firsts: Vec<_> = changed.into_iter().filter_map(|key| keys.first_of(key)).collect();
+        firsts.into_iter().for_each(|first| self.unblock(first));
         self.changed();
     }
 
@@ -122,7 +174,8 @@ impl SharePartition {
 
     pub(super) fn has_room_for_keys(&self) -> bool {
         let runs = self.keys.as_ref().map_or(0, |keys| keys.runs.len());
-        runs < GUARANTEED_RUNS || runs < MAX_RUNS && self.charge.account.may_grow(MEMORY_PERCENT)
+        runs < GUARANTEED_RUNS
+            || runs < self.config.max_ranges && self.charge.account.may_grow(MEMORY_PERCENT)
     }
 
     /// The first offset from `offset` on that may hold back its key, apart from the schedule.
@@ -151,22 +204,21 @@ impl SharePartition {
         let mut found = Vec::new();
         let mut end = self.end_offset;
         if start < end {
-            let lookup = log.batch_at(start);
-            end = end.min(Wait::end_of(&lookup)?);
+            let (lookup, valid_end) = self.look_up(log, start)?;
+            end = end.min(valid_end);
             if let Lookup::Batch(batch) = lookup {
                 for record in batch.jobs(&(start..end)) {
-                    let is_scheduled = schedule.zip(record.deliver_at).is_some_and(|(position, at)| {
-                        record.offset >= position.first_offset && (at, record.offset) > position.cursor
-                    });
-                    if is_scheduled || self.next_unfinished(record.offset) == Some(record.offset) {
+                    if self.scheduled_at(record).is_some()
+                        || self.next_unfinished(record.offset) == Some(record.offset)
+                    {
                         found.extend(record.key_hash.map(|key| (record.offset, key)));
                     }
                 }
             }
         }
         let Some(keys) = &mut self.keys else { return Ok(()) };
-        if let Some(&(first_excess, _)) = found.get(MAX_RUNS) {
-            found.truncate(MAX_RUNS);
+        if let Some(&(first_excess, _)) = found.get(self.config.max_ranges) {
+            found.truncate(self.config.max_ranges);
             end = first_excess;
         }
         for (offset, key) in found {

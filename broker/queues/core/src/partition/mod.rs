@@ -6,8 +6,8 @@
 //!
 //! Invariants:
 //! - An offset below `end_offset` is available, behind its key, delayed, acquired, archiving, scheduled or finished,
-//!   and only one of these. A finished one stays so. The first three are *waiting*.
-//! - A job is finished only by an acknowledgement, or together with counting it as dead.
+//!   and only one of these. A finished one stays so, unless it [`returns`]. The first three are *waiting*.
+//! - A job is finished only by an acknowledgement, by an administrator, or together with counting it as dead.
 //! - The stored state differs only in `dirty`, in the locks and in the start offset.
 
 mod acknowledge;
@@ -16,32 +16,39 @@ mod census;
 mod examine;
 mod keys;
 mod locks;
+mod manage;
+mod notes;
 mod persist;
 mod ranges;
 mod removal;
+mod retries;
+mod returns;
 mod schedule;
 mod survey;
 
 pub use acknowledge::{Acknowledgement, OVERDUE_MS, SessionEnd};
 pub use acquire::Limits;
+pub(crate) use notes::{Notes, reason_of};
 pub use survey::SurveyStep;
 
 use super::config::Config;
 use super::log::{Log, Lookup};
 use super::memory::{Charge, RANGE_BYTES};
-use super::stored::{Cause, Origin, Removed};
+use super::stored::{Cause, Details, Note, Origin, Removed};
 use census::Census;
 use keys::Keys;
 use locks::{Lock, Locks};
 use ottla_types::{Offset, TimestampMs, Timestamps};
 use rangemap::RangeSet;
 use ranges::{ALL, Ranges, len};
+use retries::Retries;
 use schedule::Schedule;
 use std::ops::Range;
+use std::sync::Arc;
 use survey::Survey;
 
 /// One call examines about this much of the log.
-const STEP_BYTES: usize = if cfg!(test) { 4 << 10 } else { 1 << 20 };
+pub(crate) const STEP_BYTES: usize = if cfg!(test) { 4 << 10 } else { 1 << 20 };
 /// The invariants are checked for share-partitions with at most this many ranges.
 const MAX_CHECKED_RANGES: usize = 64;
 
@@ -54,7 +61,7 @@ struct Attempts {
 
 /// The reason why the share-partition cannot advance now.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-enum Wait {
+pub(crate) enum Wait {
     /// The driver reports when the log can be read further.
     Log,
     /// Nothing reports the end of the obstacle.
@@ -63,7 +70,7 @@ enum Wait {
 
 impl Wait {
     /// The offset after the batch or the gap.
-    fn end_of(lookup: &Lookup) -> Result<Offset, Self> {
+    pub(crate) fn end_of(lookup: &Lookup) -> Result<Offset, Self> {
         match lookup {
             Lookup::Batch(batch) => Ok(batch.offsets().end),
             Lookup::Deleted { end } | Lookup::Gap { end } => Ok(*end),
@@ -79,6 +86,7 @@ pub struct DeadLetters {
     pub offsets: Range<Offset>,
     pub delivery_count: i16,
     pub cause: Cause,
+    pub reason: Option<Arc<str>>,
 }
 
 /// Numbers of records since the driver last took them.
@@ -104,7 +112,7 @@ pub struct SharePartition {
     delivered_end: Offset,
     available: Ranges<Attempts>,
     behind_key: Ranges<Attempts>,
-    delayed: Ranges<(Attempts, TimestampMs)>,
+    delayed: Retries,
     acquired: Locks,
     /// The expired locks of waiting records that nobody has taken since, and of records that have succeeded.
     overdue: Locks,
@@ -120,9 +128,17 @@ pub struct SharePartition {
     /// Set if a field other than the ranges has to be written.
     is_touched: bool,
     dead: i64,
-    /// A lower bound of the deadlines in `acquired`, and of the times in `delayed`.
+    filtered: i64,
+    notes: Notes,
+    dirty_notes: RangeSet<Offset>,
+    details: Details,
+    are_details_dirty: bool,
+    /// Only returned jobs are unfinished before this offset.
+    floor: Offset,
+    /// The start offset of the last write. Only returned jobs have notes before it.
+    passed: Offset,
+    /// A lower bound of the deadlines in `acquired`.
     next_expiry_ms: u64,
-    next_retry_at: TimestampMs,
     /// Nothing can be acquired before this time, unless something changes.
     idle_until: TimestampMs,
     /// The size of the last grant of retries that was not throttled.
@@ -187,9 +203,9 @@ impl SharePartition {
     #[must_use]
     pub fn poll_timeout(&self, now: Timestamps) -> u64 {
         let at = if self.may_have_records(now) {
-            self.next_retry_at
+            self.delayed.next_at()
         } else {
-            self.next_retry_at.min(self.idle_until)
+            self.delayed.next_at().min(self.idle_until)
         };
         self.next_expiry_ms.min(now.now_ms.saturating_add_signed(at.saturating_sub(now.wall_ms)))
     }
@@ -199,23 +215,27 @@ impl SharePartition {
             self.expire_locks(now);
             self.changed();
         }
-        if now.wall_ms >= self.next_retry_at {
-            for (offsets, (attempts, _)) in self.delayed.take(ALL, |(_, at)| *at <= now.wall_ms) {
+        if now.wall_ms >= self.delayed.next_at() {
+            for (offsets, (attempts, _)) in self.delayed.take_due(now.wall_ms) {
                 self.offer(offsets, attempts);
             }
-            self.next_retry_at =
-                self.delayed.within(ALL).map(|(_, (_, at))| *at).min().unwrap_or(TimestampMs::MAX);
             self.changed();
         }
     }
 
     /// Shortens the retries that are more than their whole delay away, since the clock or the settings have changed.
     pub fn limit_retries(&mut self, now: Timestamps) {
-        let is_late = |&(Attempts { count, .. }, at): &_| {
-            count > 0 && Some(at) > self.config.retry_at(count, now.wall_ms)
-        };
-        for (offsets, (attempts, _)) in self.delayed.take(ALL, is_late) {
-            self.delay(offsets, attempts, self.config.retry_at(attempts.count, now.wall_ms));
+        let latest = |attempts: Attempts| self.config.retry_at(attempts.count, now.wall_ms);
+        let mut late = Vec::new();
+        for (offsets, &(attempts, at)) in self.delayed.within(ALL) {
+            if attempts.count > 0 && Some(at) > latest(attempts) {
+                let parts = self.notes.covering(offsets).into_iter().filter(|(_, note)| !note.has_own_time);
+                late.extend(parts.map(|(offsets, _)| (offsets, attempts, latest(attempts))));
+            }
+        }
+        for (offsets, attempts, at) in late {
+            self.delayed.take(offsets.clone(), |_| true);
+            self.delay(offsets, attempts, at);
         }
         self.changed();
     }
@@ -227,7 +247,7 @@ impl SharePartition {
 
     /// Reads the times of further delayed records. Returns false if the log cannot be read now.
     pub fn refill(&mut self, log: &mut impl Log) -> bool {
-        let has_read = self.schedule.refill(log, STEP_BYTES);
+        let has_read = self.schedule.refill(log, STEP_BYTES, &self.notes);
         self.is_touched |= self.schedule.is_empty();
         if let Some(lost) = self.schedule.lost.take() {
             self.record_removal(lost);
@@ -240,16 +260,21 @@ impl SharePartition {
 
     /// The records for which the driver must write dead letters, and then call [`Self::archive`].
     pub fn dead_letters(&self) -> impl Iterator<Item = DeadLetters> {
-        self.archiving.within(ALL).map(|(offsets, &(delivery_count, cause))| DeadLetters {
-            offsets,
-            delivery_count,
-            cause,
+        self.archiving.within(ALL).flat_map(|(offsets, &(delivery_count, cause))| {
+            let parts = self.notes.covering(offsets).into_iter();
+            parts.map(move |(offsets, note)| DeadLetters {
+                offsets,
+                delivery_count,
+                cause,
+                reason: note.reason,
+            })
         })
     }
 
     pub fn archive(&mut self, offsets: Range<Offset>) {
         for (offsets, _) in self.archiving.take(offsets, |_| true) {
             self.dead += len(&offsets);
+            self.end_notes(offsets.clone());
             self.dirty.insert(offsets);
         }
         self.changed();
@@ -266,7 +291,7 @@ impl SharePartition {
         self.acquired.records() + self.overdue.records() > 0 || self.has_dead_letters()
     }
 
-    const fn waiting_records(&self) -> i64 {
+    fn waiting_records(&self) -> i64 {
         self.available.records() + self.behind_key.records() + self.delayed.records()
     }
 
@@ -283,6 +308,11 @@ impl SharePartition {
 
     /// Follows the removal of records that will never be delivered again.
     fn settle(&mut self, offsets: Range<Offset>) {
+        self.end_notes(offsets.clone());
+        self.stop_delivering(offsets);
+    }
+
+    fn stop_delivering(&mut self, offsets: Range<Offset>) {
         self.overdue.take(offsets.clone(), |lock| !lock.has_succeeded);
         if let Some(keys) = &mut self.keys {
             keys.unwritten.insert(offsets.clone());
@@ -290,27 +320,52 @@ impl SharePartition {
         self.dirty.insert(offsets);
     }
 
+    fn change_notes(&mut self, offsets: Range<Offset>, change: impl Fn(Note) -> Note) {
+        for (own, note) in self.notes.covering(offsets) {
+            let changed = change(note.clone());
+            if changed != note {
+                self.notes.set(own.clone(), changed);
+                self.dirty_notes.insert(own);
+            }
+        }
+    }
+
+    /// The schedule would take a withdrawn record again, so that mark stays until the start offset has passed it.
+    fn end_notes(&mut self, offsets: Range<Offset>) {
+        if self.notes.ranges() > 0 {
+            let is_needed = offsets.end > self.passed;
+            self.change_notes(offsets, |note| Note {
+                is_withdrawn: note.is_withdrawn && is_needed,
+                ..Note::default()
+            });
+        }
+    }
+
+    const fn touch_details(&mut self) {
+        self.are_details_dirty = true;
+        self.is_touched = true;
+    }
+
     fn delay(&mut self, offsets: Range<Offset>, attempts: Attempts, at: Option<TimestampMs>) {
         self.sweep_if_skipped(&offsets);
         self.dirty.insert(offsets.clone());
+        self.stop_running(&offsets);
         match at {
             None => self.offer(offsets, attempts),
-            Some(at) => {
-                self.delayed.insert(offsets, (attempts, at));
-                self.next_retry_at = self.next_retry_at.min(at);
-            }
+            Some(at) => self.delayed.insert(offsets, (attempts, at)),
         }
     }
 
     fn give_up(&mut self, offsets: Range<Offset>, count: i16, cause: Cause) {
         self.counters.given_up[cause as usize] += len(&offsets);
-        self.settle(offsets.clone());
         if self.config.dead_letter_topic.is_some()
             && (cause != Cause::Expired || self.config.expires_to_dead_letters)
         {
+            self.stop_delivering(offsets.clone());
             self.archiving.insert(offsets, (count, cause));
         } else {
             self.dead += len(&offsets);
+            self.settle(offsets);
         }
     }
 
@@ -331,6 +386,8 @@ impl SharePartition {
     /// Ends every event, after which an acquisition may succeed again.
     fn changed(&mut self) {
         self.idle_until = TimestampMs::MIN;
+        // The start offset then has to skip each returned job only once.
+        self.floor = if self.notes.has_returned() { self.start_offset() } else { 0 };
         self.update_charge();
         if cfg!(debug_assertions) && self.ranges() + self.behind_key.ranges() <= MAX_CHECKED_RANGES {
             self.check();
@@ -340,9 +397,9 @@ impl SharePartition {
     fn update_charge(&mut self) {
         let ranges = self.ranges() + self.behind_key.ranges() + self.overdue.ranges() + self.dirty.len();
         let key_bytes = self.keys.as_ref().map_or(0, Keys::memory_bytes);
-        self.charge.set(
-            ranges * RANGE_BYTES + key_bytes + self.schedule.memory_bytes() + self.census.memory_bytes(),
-        );
+        let time_bytes =
+            self.schedule.memory_bytes() + self.delayed.memory_bytes() + self.census.memory_bytes();
+        self.charge.set(ranges * RANGE_BYTES + key_bytes + time_bytes + self.notes.memory_bytes());
     }
 
     fn check(&self) {
@@ -368,8 +425,13 @@ impl SharePartition {
             "a lock has no timer"
         );
         assert!(
-            self.delayed.within(ALL).all(|(_, (_, at))| *at >= self.next_retry_at),
+            self.delayed.within(ALL).all(|(_, (_, at))| *at >= self.delayed.next_at()),
             "a retry has no timer"
         );
+        for (returned, _) in self.notes.returned(ALL) {
+            let unfinished: i64 =
+                self.tracked(returned.clone()).iter().map(|(offsets, _)| len(offsets)).sum();
+            assert_eq!(unfinished, len(&returned), "a finished job keeps its letter");
+        }
     }
 }

@@ -16,6 +16,7 @@ impl SharePartition {
     pub fn handle_log_change(&mut self, visible: Range<Offset>) {
         self.visible_end = visible.end;
         self.follow_log_start(visible.start);
+        self.settle_backlog(visible.start);
         self.changed();
     }
 
@@ -28,7 +29,11 @@ impl SharePartition {
 
     /// A locked record stays with its member, who may still accept it.
     pub(super) fn follow_log_start(&mut self, log_start_offset: Offset) {
-        self.lose(0..log_start_offset);
+        if self.floor < log_start_offset {
+            for offsets in self.notes.not_returned(self.floor..log_start_offset) {
+                self.lose(offsets);
+            }
+        }
         for offset in self.schedule.remove_before(log_start_offset) {
             self.settle(offset..offset + 1);
             self.record_removal(Removed { offsets: offset..offset + 1, jobs: 1 });
@@ -50,7 +55,7 @@ impl SharePartition {
     /// Gives up the waiting records within `offsets`.
     pub(super) fn lose(&mut self, offsets: Range<Offset>) {
         for (offsets, attempts) in self.take_waiting(offsets) {
-            if attempts != Attempts::default() {
+            if attempts != Attempts::default() || self.notes.letter_at(offsets.start).is_some() {
                 self.give_up(offsets, attempts.count, Cause::Removed);
             } else {
                 self.settle(offsets.clone());

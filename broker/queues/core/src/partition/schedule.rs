@@ -6,8 +6,8 @@
 //!
 //! Invariant: the cursor never passes a record that has not left the schedule.
 
-use super::Wait;
 use super::ranges::len;
+use super::{Notes, Wait};
 use crate::log::{Log, Lookup};
 use crate::stored::{Removed, SchedulePosition};
 use ottla_types::{Offset, TimestampMs};
@@ -161,6 +161,46 @@ impl Schedule {
         self.blocks.list.iter().map(of_block).sum()
     }
 
+    pub fn is_all_waiting(&self, now: TimestampMs) -> bool {
+        self.next_due().is_some_and(|(at, _)| at > now)
+    }
+
+    fn block_of(&self, offset: Offset) -> Option<usize> {
+        let index = self.blocks.list.partition_point(|block| block.offsets.end <= offset);
+        let block = self.blocks.list.get(index)?;
+        (offset >= block.offsets.start).then_some(index)
+    }
+
+    /// Whether a job with this time and offset waits here, unless it was withdrawn.
+    pub fn covers(&self, entry @ (_, offset): Entry) -> bool {
+        let has = |block: &Block| block.uncached > 0 || block.earliest.binary_search(&entry).is_ok();
+        entry > self.cursor && self.block_of(offset).is_some_and(|index| has(&self.blocks.list[index]))
+    }
+
+    /// Removes a waiting record. Its note must keep a refill from finding it again.
+    pub fn withdraw(&mut self, entry @ (_, offset): Entry) {
+        let Some(index) = self.block_of(offset) else { return };
+        let block = &mut self.blocks.list[index];
+        if let Ok(place) = block.earliest.binary_search(&entry) {
+            block.earliest.remove(place);
+            self.blocks.cached -= 1;
+        } else {
+            block.uncached -= 1;
+        }
+        if block.records() == 0 {
+            self.blocks.list.remove(index);
+        }
+        self.refill = None;
+    }
+
+    /// Forgets the records before `offset`. The count of a block that is not in memory stays until its refill.
+    pub fn drop_before(&mut self, offset: Offset) {
+        self.remove_before(offset);
+        self.blocks.list.retain(|block| block.offsets.end > offset);
+        self.blocks.list.iter_mut().for_each(|block| block.offsets.start = block.offsets.start.max(offset));
+        self.refill = None;
+    }
+
     /// Reads all records up to `end_offset` again, because the log or the group's selection has changed.
     pub fn reload(&mut self, end_offset: Offset) {
         if let Some(position) = self.position() {
@@ -242,7 +282,7 @@ impl Schedule {
     }
 
     /// Reads about `max_bytes` for the block that runs out first. Returns false if the log cannot be read now.
-    pub fn refill(&mut self, log: &mut impl Log, mut max_bytes: usize) -> bool {
+    pub fn refill(&mut self, log: &mut impl Log, mut max_bytes: usize, notes: &Notes) -> bool {
         if self.refill.is_none() {
             let low = self
                 .blocks
@@ -264,7 +304,7 @@ impl Schedule {
             if let Lookup::Batch(batch) = lookup {
                 let entries =
                     batch.jobs(&offsets).filter_map(|record| Some((record.deliver_at?, record.offset)));
-                for entry in entries.filter(|entry| *entry > self.cursor) {
+                for entry in entries.filter(|entry| *entry > self.cursor && !notes.is_withdrawn(entry.1)) {
                     refill.found.push(entry, self.blocks.cached);
                 }
                 missing -= batch.infos(&offsets).map_or(0, |records| records.len() as i64);

@@ -3,8 +3,6 @@
 //! A survey examines the backlog while that takes little memory, and leaves the rest to the [`Census`].
 
 use super::census::{Census, Span};
-use super::examine::MAX_RANGES;
-use super::keys::MAX_RUNS;
 use super::ranges::{ALL, len};
 use super::{STEP_BYTES, SharePartition, Wait};
 use crate::log::Metered;
@@ -62,10 +60,11 @@ impl SharePartition {
     /// `is_dense` says that the log has neither transaction markers nor gaps.
     pub fn begin_survey(&mut self, is_dense: bool, now: TimestampMs) {
         let is_plain = is_dense && !self.config.reads_records() && self.schedule.is_empty();
+        let has_reopened = self.reopened().contains(&self.start_offset());
         let survey = &mut self.survey;
         survey.target = if is_plain { 0 } else { self.visible_end };
         let can_lose_records =
-            !is_dense || self.config.has_expiry() || !self.config.selector.filter.is_empty();
+            !is_dense || has_reopened || self.config.has_expiry() || !self.config.selector.filter.is_empty();
         if can_lose_records
             && now >= survey.sweep_allowed_at
             && survey.sweep_due_at.take_if(|at| now >= *at).is_some()
@@ -158,7 +157,9 @@ impl SharePartition {
             self.behind_key.first_from(offset),
             self.delayed.first_from(offset),
         ];
-        let Some(start) = firsts.into_iter().flatten().min() else {
+        let Some(start) =
+            firsts.into_iter().flatten().min().filter(|_| self.ranges() < self.max_split_ranges())
+        else {
             self.survey.sweep = None;
             let duration_ms = now - self.survey.sweep_allowed_at;
             self.survey.sweep_allowed_at =
@@ -166,11 +167,10 @@ impl SharePartition {
             return Ok(());
         };
         let bytes_before = log.bytes;
-        let lookup = log.batch_at(start);
-        let end = Wait::end_of(&lookup)?;
+        let (lookup, end) = self.look_up(log, start)?;
         match lookup {
             Lookup::Batch(batch) => _ = self.retire(&batch, start..end, 0, now),
-            _ => self.lose(start..end),
+            missing => self.miss(&missing, start..end),
         }
         self.survey.sweep = Some((end, bytes + log.bytes - bytes_before));
         Ok(())
@@ -189,14 +189,16 @@ impl SharePartition {
     fn count(&mut self, log: &mut impl Log, now: TimestampMs) -> Result<(), Wait> {
         let start = self.census.end_offset;
         let is_examined = start < self.end_offset;
-        if is_examined && self.schedule.is_fully_cached() {
+        // The notes of withdrawn jobs before the schedule may be gone.
+        let is_behind = self.schedule.position().is_some_and(|position| start < position.first_offset);
+        if is_examined && (is_behind || self.schedule.is_fully_cached()) {
             self.recount();
             return Ok(());
         }
         let lookup = log.batch_at(start);
         let offsets =
             start..Wait::end_of(&lookup)?.min(if is_examined { self.end_offset } else { Offset::MAX });
-        self.census.pass(&lookup, &offsets, self.config.reads_delay_headers || is_examined, now);
+        self.census.pass(&lookup, &offsets, self.config.reads_delay_headers || is_examined, &self.notes, now);
         if !is_examined {
             self.census.add_unexamined(Span::of(&lookup, &offsets, &self.config, self.origin.log_end_offset));
         }
@@ -205,8 +207,8 @@ impl SharePartition {
 
     /// Returns false if some of the first available records had to be retired.
     fn confirm_first(&mut self, log: &mut impl Log, now: TimestampMs) -> Result<bool, Wait> {
-        let Some(batch) = self.next_batch(log, now)? else { return Ok(false) };
-        Ok(!self.retire(&batch, self.next_offset()..batch.offsets().end, 0, now))
+        let Some((batch, end)) = self.next_batch(log, now)? else { return Ok(false) };
+        Ok(!self.retire(&batch, self.next_offset()..end, 0, now))
     }
 
     /// Only a delay makes a later record due earlier. The search for such a record is bounded.
@@ -215,11 +217,13 @@ impl SharePartition {
         let mut oldest = self.schedule.next_due().map(|(at, _)| at).filter(|at| *at <= now);
         for (mut rest, _) in self.available.within(0..self.deliverable_end()) {
             while !rest.is_empty() && log.bytes < STEP_BYTES {
-                let lookup = log.batch_at(rest.start);
-                let end = Wait::end_of(&lookup)?;
+                let (lookup, end) = self.look_up(log, rest.start)?;
                 if let Lookup::Batch(batch) = lookup {
-                    for record in batch.jobs(&rest) {
-                        let delay_end = record.deliver_at.filter(|_| self.config.reads_delay_headers);
+                    for record in batch.jobs(&(rest.start..rest.end.min(end))) {
+                        let delay_end = record
+                            .deliver_at
+                            .filter(|_| self.config.reads_delay_headers)
+                            .map(|at| at.min(now));
                         let due_at = record.timestamp.max(delay_end.unwrap_or(-1));
                         oldest = oldest.into_iter().chain((due_at >= 0).then_some(due_at)).min();
                         if delay_end.is_none() {
@@ -275,6 +279,7 @@ impl SharePartition {
             if jobs.due == 0 { Some(0) } else { self.survey.oldest_due_at.map(|at| (now - at).max(0)) };
         jobs.initial_offset = Some(self.origin.start_offset).filter(|offset| *offset >= 0);
         jobs.obstacle = self.obstacle();
+        jobs.filtered = self.config.has_notes.then_some(self.filtered);
         jobs
     }
 
@@ -291,7 +296,7 @@ impl SharePartition {
             } else {
                 "retries and delays"
             };
-            let limit = if self.ranges() >= MAX_RANGES {
+            let limit = if self.ranges().max(self.notes.ranges()) >= self.config.max_ranges {
                 "the limit of a partition"
             } else {
                 "its part of the broker's memory"
@@ -299,7 +304,8 @@ impl SharePartition {
             Some(format!("the group's waiting {waiting} have reached {limit}, so newer records wait"))
         } else if has_unread && is_idle && awaits_time && !self.has_room_for_keys() {
             Some(format!(
-                "the first records (at most {MAX_RUNS}) are all delayed or behind their keys, so newer records wait"
+                "the first records (at most {}) are all delayed or behind their keys, so newer records wait",
+                self.config.max_ranges
             ))
         } else {
             None

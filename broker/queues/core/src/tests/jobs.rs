@@ -54,7 +54,7 @@ impl History {
             lock_duration_ms: LOCK_MS as i32,
             delivery_limit: 2,
             dead_letter_topic: Some("dlq".into()),
-            selector: Arc::new(Selector { group: None, filter }),
+            selector: Arc::new(Selector { other_queues: [].into(), filter }),
             has_job_rules: true,
             is_ordered,
             ..config()

@@ -2,6 +2,8 @@
 
 mod delivery;
 mod jobs;
+mod managed;
+mod managed_model;
 mod model;
 mod stored;
 
@@ -9,7 +11,10 @@ use super::*;
 use ottla_coordinator_core::{EncodedRecord, Sequence};
 use ottla_metadata::{Image, StaticSettings};
 use ottla_records::{BuilderOptions, RecordBatch, RecordBatchBuilder, delivery::DELIVER_AT};
-use ottla_types::{ErrorCode, LeaderEpoch, Offset, Timestamps, TopicId, TopicIdPartition, Uuid};
+use ottla_types::jobs::JobId;
+use ottla_types::{
+    ErrorCode, LeaderEpoch, Offset, Timestamps, TopicId, TopicIdPartition, TopicPartition, Uuid,
+};
 use std::ops::Range;
 use std::sync::Arc;
 
@@ -36,10 +41,11 @@ fn holder(member: &str) -> Arc<Holder> {
 }
 
 fn key() -> ShareKey {
-    ShareKey {
-        group: "g".into(),
-        id: TopicIdPartition { topic_id: TopicId(Uuid::from_u128(7)), partition: 2 },
-    }
+    ShareKey::of_jobs("g", TopicIdPartition { topic_id: TopicId(Uuid::from_u128(7)), partition: 2 })
+}
+
+fn reset(created_ms: Option<i64>, start_offset: Option<Offset>) -> Operation {
+    Operation::Reset { created_ms, start_offset, is_subscription: false }
 }
 
 fn config() -> Config {
@@ -65,6 +71,8 @@ struct TestLog {
     start: Offset,
     end: Offset,
     lookups: usize,
+    /// The log of the dead-letter topic.
+    letters: Option<Box<Self>>,
 }
 
 impl TestLog {
@@ -106,6 +114,14 @@ impl Log for TestLog {
             Some(batch) => Lookup::Batch(batch.clone()),
         }
     }
+
+    fn copy_of(&mut self, offset: Offset, letter: LetterRef) -> Option<Lookup> {
+        let Some(letters) = &mut self.letters else { return Some(Lookup::Pending) };
+        let Lookup::Batch(batch) = letters.batch_at(offset + letter.shift) else { return None };
+        let job = JobId { at: TopicPartition::new("t", key().id.partition), offset };
+        let bytes = job_of_letter(&batch, "g", &[(job, letter)]).pop()??;
+        Some(Lookup::Batch(LogBatch::of_returned(RecordBatch::new(&bytes).unwrap(), 1 << 20)))
+    }
 }
 
 struct Coordinator {
@@ -126,7 +142,11 @@ impl Coordinator {
     }
 
     fn call(&mut self, operation: Operation) -> Response {
-        self.shard.handle((), &key(), operation, 1);
+        self.call_for(&key(), operation)
+    }
+
+    fn call_for(&mut self, key: &ShareKey, operation: Operation) -> Response {
+        self.shard.handle((), key, operation, 1);
         while let Some(batch) = self.shard.next_batch(0) {
             self.shard.appended(batch.sequence);
             assert!(self.shard.drain_responses().next().is_none(), "the response precedes the commit");
@@ -149,11 +169,15 @@ struct World {
 
 impl World {
     fn new(config: Config) -> Self {
+        Self::starting_with(reset(None, Some(0)), config)
+    }
+
+    fn starting_with(creation: Operation, config: Config) -> Self {
         let mut coordinator = Coordinator::load(&[], 0);
         let account = MemoryQuota::new(Default::default()).account(&key().group);
-        coordinator.call(Operation::Reset { created_ms: None, start_offset: Some(0) }).unwrap();
+        coordinator.call(creation).unwrap();
         let Snapshot { version, state } = coordinator.call(Operation::Load(LeaderEpoch(0))).unwrap().unwrap();
-        let leader = SharePartition::restore(&state, 0, config, &account);
+        let leader = SharePartition::restore(&state, state.start_offset, config, &account);
         Self {
             log: TestLog { selector: leader.config().selector.clone(), ..TestLog::default() },
             coordinator,
@@ -225,7 +249,12 @@ impl World {
     }
 
     fn ack(&mut self, member: &str, offsets: Range<Offset>, types: &[i8]) -> Result<(), ErrorCode> {
-        let all = [Acknowledgement { first_offset: offsets.start, last_offset: offsets.end - 1, types }];
+        let all = [Acknowledgement {
+            first_offset: offsets.start,
+            last_offset: offsets.end - 1,
+            types,
+            ..Default::default()
+        }];
         Acknowledgement::validate(&all, true)?;
         Ok(self.leader.acknowledge(member, &all, false, self.now).map(drop)?)
     }

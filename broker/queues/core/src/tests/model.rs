@@ -195,8 +195,7 @@ impl History {
 
     fn reset(&mut self) {
         let start = self.below(self.world.log.end);
-        let reset =
-            Operation::Reset { created_ms: Some(self.world.version.created_ms), start_offset: Some(start) };
+        let reset = reset(Some(self.world.version.created_ms), Some(start));
         self.world.coordinator.call(reset.clone()).unwrap();
         assert_eq!(
             self.world.coordinator.call(Operation::Confirm(self.world.version)),

@@ -24,7 +24,7 @@ fn the_formats_of_share_version_2_are_unchanged() {
         assert_eq!(Record::decode(&key, value.as_deref()), Ok(record));
         lines.push(format!("{key:x} {:x}", value.unwrap()));
     }
-    let reset = Operation::Reset { created_ms: Some(3), start_offset: None };
+    let reset = reset(Some(3), None);
     let calls = [
         Operation::Read,
         Operation::Load(LeaderEpoch(1)),
@@ -55,14 +55,41 @@ fn the_formats_of_share_version_3_are_unchanged() {
 }
 
 #[test]
+fn the_formats_of_share_version_4_are_unchanged() {
+    let id = key().id;
+    let letter = Some(LetterRef { id, shift: -2, at_ms: 9 });
+    let jobs = vec![ReturnedJob { offset: 3, letter_offset: 1, key_hash: Some(8), has_copy: true }];
+    let details = Details {
+        backlog: Backlog::Reopened(4),
+        receipts: vec![Receipt { from: id, at_ms: 9, is_taken: true }],
+        has_returned: true,
+        transfers: vec![Transfer { from: id, to: id, at_ms: 9, jobs }],
+        last_transfer_ms: 9,
+        in_use: vec![(id, 1)],
+    };
+    let note = Note { letter, reason: Some("é".into()), has_own_time: true, is_withdrawn: true };
+    let state = Update {
+        filtered: 6,
+        notes: vec![(3..4, note)],
+        details: Some(details.into()),
+        ..Update::starting_at(5)
+    };
+    let letters = ShareKey::of_letters("g", id);
+    let subscription = Operation::Reset { created_ms: None, start_offset: Some(5), is_subscription: true };
+    let json = serde_json::to_string(&(&letters, Operation::Peek, subscription, &state)).unwrap();
+    let record = Record::Update(letters, 3, Some(state));
+    let (key, value) = record.encode(10);
+    assert_eq!(Record::decode(&key, value.as_deref()), Ok(record));
+    assert_eq!(format!("{key:x} {:x}\n{json}\n", value.unwrap()), include_str!("share-version-4.txt"));
+}
+
+#[test]
 fn the_origin_outlasts_the_updates_that_omit_it_but_not_a_reset() {
     let mut world = World::new(config());
     (0..13).for_each(|_| world.write());
     let mut coordinator = Coordinator::load(&world.coordinator.log, world.coordinator.log.len());
     assert!(coordinator.call(Operation::Read).unwrap().unwrap().state.origin.is_some());
-    coordinator
-        .call(Operation::Reset { created_ms: Some(world.version.created_ms), start_offset: Some(0) })
-        .unwrap();
+    coordinator.call(reset(Some(world.version.created_ms), Some(0))).unwrap();
     assert_eq!(coordinator.call(Operation::Read).unwrap().unwrap().state.origin, None);
 }
 

@@ -2,12 +2,14 @@
 
 use crate::api::Context;
 use crate::api::leader_hint::LeaderHint;
+use bytes::Bytes;
 use ottla_metadata::Image;
 use ottla_protocol::StrBytes;
 use ottla_queues::LedPartition;
 use ottla_queues::sessions::{CLOSE_EPOCH, Changes, OPEN_EPOCH, SessionKey, Turn};
 use ottla_queues_core::{Acknowledgement, OVERDUE_MS, SessionEnd, ShareKey, declared_topics, group_value};
 use ottla_types::acl::Operation;
+use ottla_types::jobs::{REASON_TAG, RETRY_AFTER_TAG};
 use ottla_types::{ApiError, ErrorCode, TopicIdPartition};
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::atomic::Ordering::Relaxed;
@@ -30,6 +32,8 @@ macro_rules! acknowledgements {
                     first_offset: batch.first_offset,
                     last_offset: batch.last_offset,
                     types: &batch.acknowledge_types,
+                    reason: super::session::reason(&batch.unknown_tagged_fields),
+                    retry_after_ms: super::session::retry_after_ms(&batch.unknown_tagged_fields),
                 });
             all.entry(id).or_default().extend(batches);
         }
@@ -37,6 +41,14 @@ macro_rules! acknowledgements {
     }};
 }
 pub(super) use acknowledgements;
+
+pub(super) fn reason(tags: &BTreeMap<i32, Bytes>) -> Option<&str> {
+    str::from_utf8(tags.get(&REASON_TAG)?).ok()
+}
+
+pub(super) fn retry_after_ms(tags: &BTreeMap<i32, Bytes>) -> Option<i64> {
+    tags.get(&RETRY_AFTER_TAG)?.first_chunk().copied().map(i64::from_be_bytes)
+}
 
 pub(super) struct Session<'a> {
     pub context: &'a Context,
@@ -92,7 +104,7 @@ impl<'a> Session<'a> {
     }
 
     pub fn share_key(&self, id: TopicIdPartition) -> ShareKey {
-        ShareKey { group: self.key.group.clone(), id }
+        ShareKey::of_jobs(self.key.group.clone(), id)
     }
 
     /// Applies the acknowledgements, and closes the session if this is its last request. Then waits for their writes.

@@ -27,7 +27,12 @@ fn is_history_complete(history: &History, since: &Delivery) -> bool {
 pub(super) fn has_failed_alone(history: &mut History, id: TopicIdPartition, offset: Offset) {
     let queue = &history.partitions[&id].queue;
     let Some(attempt) = queue.attempts.get(&offset) else { return };
-    if queue.released_at_limit.contains(&offset) || !is_history_complete(history, &attempt.delivery) {
+    // The letter may be a duplicate from the job's earlier life.
+    let has_returned = queue.managed.has_returned(offset);
+    if has_returned
+        || queue.released_at_limit.contains(&offset)
+        || !is_history_complete(history, &attempt.delivery)
+    {
         return;
     }
     assert!(
@@ -44,6 +49,7 @@ pub fn refusal_has_cause(history: &History, refused: &[Delivery]) {
         let latest = partition.queue.attempts[&delivery.offset].delivery;
         latest.received_ms > delivery.received_ms
             || delivery.count == DELIVERY_LIMIT
+            || partition.queue.managed.may_be_dropped(delivery.offset)
             || delivery.offset < partition.log_start_offset
             || !is_history_complete(history, delivery)
     };

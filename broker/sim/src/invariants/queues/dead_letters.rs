@@ -23,6 +23,7 @@ pub fn observe_committed(history: &mut History, topic: &str, letter: DeadLetter)
         "a dead letter lacks the value of its record: {letter:?}"
     );
     partition.queue.dead.extend(letter.offset..=last_offset);
+    *partition.queue.letters.entry(letter.offset).or_default() += 1;
     if letter.is_of_removal {
         assert!(has_left_log, "records that are in the log were given up as removed: {letter:?}");
         return history.coverage.count(Path::DeadLetterRemoved);
@@ -40,11 +41,15 @@ pub fn observe_committed(history: &mut History, topic: &str, letter: DeadLetter)
 }
 
 /// Checks a partition that the group has finished. A job with a letter and an unconfirmed accept may have either end.
-pub fn all_jobs_are_accounted_for(partition: &PartitionHistory, name: &str) {
+/// In a queue with an administrator, a job can die several times or not end at all, so the dead count is unknown.
+pub fn all_jobs_are_accounted_for(partition: &PartitionHistory, name: &str, is_managed: bool) {
     let queue = &partition.queue;
     let mut min_dead = 0;
     let mut max_dead = 0;
     for job in (0..partition.committed_end()).filter_map(|offset| deliverable(partition, offset)) {
+        if queue.managed.may_be_dropped(job.offset) || queue.managed.has_returned(job.offset) {
+            continue;
+        }
         let may_be_accepted = queue.sent.contains(&(job.offset, Verdict::Accept))
             && !queue.stored.ever_archiving.contains(&job.offset);
         let may_be_dead = queue.dead.contains(&job.offset) && !queue.accepted.contains(&job.offset);
@@ -54,7 +59,7 @@ pub fn all_jobs_are_accounted_for(partition: &PartitionHistory, name: &str) {
     }
     let dead = queue.stored.dead;
     assert!(
-        (min_dead..=max_dead).contains(&dead),
+        is_managed || (min_dead..=max_dead).contains(&dead),
         "{name} counts {dead} dead jobs, but has between {min_dead} and {max_dead}"
     );
 }

@@ -1,6 +1,6 @@
 //! Only committed records are delivered, never early, and never contrary to a confirmed acknowledgement.
 
-use super::{BACKOFF_MS, DELIVERY_LIMIT, Verdict, deliverable};
+use super::{BACKOFF_MS, DELIVERY_LIMIT, Verdict, deliverable, returns};
 use crate::coverage::Path;
 use crate::history::History;
 use crate::invariants::coordinators::Coordinator;
@@ -59,6 +59,10 @@ impl Request {
         let leader = Coordinator { broker: self.broker, topic: self.topic, partition: id.partition };
         history.replacements.check_served(leader, "ShareFetch", self.sent_ms);
         let partition = &history.partitions[&id];
+        if partition.queue.managed.has_returned(record.offset) {
+            return returns::delivered(history, id, record);
+        }
+        let is_hastened = partition.queue.managed.hastened.contains(&record.offset);
         assert!(
             deliverable(partition, record.offset) == Some(record),
             "a share consumer received a record that is aborted or not committed: {record:?}"
@@ -66,7 +70,10 @@ impl Request {
         assert!((1..=DELIVERY_LIMIT).contains(&count), "{record:?} has the delivery count {count}");
         // A record that was due for one leader stays so for the next, whose clock may be behind.
         let wall_ms = partition.leaders.values().map(|leader| history.clocks[leader].wall_ms()).max();
-        assert!(record.deliver_at <= wall_ms, "a delayed record was delivered at {wall_ms:?}: {record:?}");
+        assert!(
+            is_hastened || record.deliver_at <= wall_ms,
+            "a delayed record was delivered at {wall_ms:?}: {record:?}"
+        );
         for earlier in partition.queue.confirmed.get(&record.offset).into_iter().flatten() {
             // A later leader whose clock is behind shortens the retry to one backoff by that clock.
             let clocks: Vec<_> = partition
@@ -75,7 +82,7 @@ impl Request {
                 .map(|(_, it)| history.clocks[it].wall_ms())
                 .collect();
             let skew_ms = clocks.iter().map(|ms| clocks[0] - ms).max().unwrap_or(0);
-            let is_due = earlier.retry_at.map(|at| at - skew_ms) <= wall_ms;
+            let is_due = is_hastened || earlier.retry_at.map(|at| at - skew_ms) <= wall_ms;
             let is_deposed = self.epochs.get(&id).is_some_and(|epoch| *epoch < earlier.epoch);
             assert!(
                 is_deposed || self.sent_ms <= earlier.received_ms || earlier.allows(count) && is_due,
@@ -99,6 +106,11 @@ impl Request {
         verdict: Verdict,
     ) {
         let (queue, partition) = (&mut history.partition(id).queue, id.partition);
+        if queue.managed.has_returned(offset) {
+            let has_ended =
+                queue.confirmed.get(&offset).into_iter().flatten().any(|earlier| earlier.retry_at.is_none());
+            return returns::confirmed(&mut queue.managed, offset, verdict, has_ended);
+        }
         assert!(
             queue.stored.reflects(offset, count, verdict, self.is_closing),
             "{verdict:?} of offset {offset} in partition {partition} was confirmed before it was committed"

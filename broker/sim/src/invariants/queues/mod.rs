@@ -6,6 +6,7 @@ pub mod counts;
 mod dead_letters;
 pub mod deliveries;
 pub mod idleness;
+mod returns;
 pub mod state;
 pub mod workers;
 
@@ -19,6 +20,8 @@ use std::collections::{BTreeMap, BTreeSet};
 pub const DELIVERY_LIMIT: i16 = 4;
 pub const BACKOFF_MS: i64 = 150;
 pub const LOCK_MS: u64 = 1_000;
+/// A second queue of the same topic, beside one that has an administrator.
+pub const BYSTANDER: &str = "bystander";
 
 /// A type of acknowledgement, with its value on the wire.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
@@ -44,7 +47,10 @@ pub struct Queue {
     confirmed: BTreeMap<Offset, Vec<deliveries::Confirmation>>,
     /// The records that have a committed dead letter.
     dead: BTreeSet<Offset>,
+    /// The number of each single job's letters.
+    letters: BTreeMap<Offset, usize>,
     stored: state::Stored,
+    pub managed: returns::Managed,
 }
 
 /// Checks a record of any topic that has just been committed.
@@ -61,7 +67,8 @@ pub fn observe_committed(history: &mut History, scenario: &Scenario, id: TopicId
 pub fn check_finished(history: &History, scenario: &Scenario) {
     let topic_id = history.image.topic_id(scenario.queue_topic()).filter(|_| scenario.has_queue);
     for (id, partition) in history.partitions.iter().filter(|(id, _)| Some(id.topic_id) == topic_id) {
-        dead_letters::all_jobs_are_accounted_for(partition, &history.name(*id));
+        dead_letters::all_jobs_are_accounted_for(partition, &history.name(*id), scenario.has_managed_jobs());
+        returns::all_were_delivered(partition, &history.name(*id));
     }
 }
 

@@ -2,10 +2,10 @@
 //!
 //! Each write is checked as it commits, so a wrong one fails the run even if no leader ever loads it.
 
-use super::{Verdict, deliverable};
+use super::{BYSTANDER, Verdict, deliverable, returns};
 use crate::history::{History, PartitionHistory};
 use crate::records::Record;
-use ottla_queues_core::{RecordState, Removed, SchedulePosition, Update};
+use ottla_queues_core::{Kind, RecordState, Removed, SchedulePosition, Update};
 use ottla_records::RecordBatch;
 use ottla_types::{LeaderEpoch, Offset, TimestampMs, TopicIdPartition};
 use std::collections::{BTreeMap, BTreeSet};
@@ -84,22 +84,37 @@ pub fn observe_appended(writes: &mut Writes, epoch: LeaderEpoch, base_offset: Of
 }
 
 pub fn observe_committed(history: &mut History, id: TopicIdPartition, record: Record) {
-    match history.partition(id).share_writes.remove(&(record.epoch, record.offset)) {
-        None => {}
-        Some(ottla_queues_core::Record::Update(key, _, Some(update))) => {
-            tracing::debug!(key.id.partition, ?update, "committed share state");
-            let partition = history.partition(key.id);
-            advance(partition, partition.queue.stored.version + 1, update.leader_epoch);
-            apply(partition, &update);
-        }
-        Some(ottla_queues_core::Record::Snapshot(key, Some(snapshot))) => {
-            let partition = history.partition(key.id);
-            partition.queue.stored.records.clear();
-            advance(partition, snapshot.version.number, snapshot.state.leader_epoch);
-            apply(partition, &snapshot.state);
-        }
-        Some(tombstone) => panic!("the state of a share-partition in use was deleted: {tombstone:?}"),
+    let (key, update, version) =
+        match history.partition(id).share_writes.remove(&(record.epoch, record.offset)) {
+            None => return,
+            Some(ottla_queues_core::Record::Update(key, _, Some(update))) => (key, update, None),
+            Some(ottla_queues_core::Record::Snapshot(key, Some(snapshot))) => {
+                (key, snapshot.state, Some(snapshot.version))
+            }
+            Some(tombstone) => panic!("the state of a share-partition in use was deleted: {tombstone:?}"),
+        };
+    tracing::debug!(?key, ?update, "committed share state");
+    if key.kind == Kind::Letters && *key.group == *BYSTANDER {
+        let transfers = update.details.iter().flat_map(|details| &details.transfers);
+        return assert!(transfers.count() == 0, "a second queue returns jobs: {update:?}");
     }
+    if key.kind == Kind::Letters {
+        return returns::observe_letters(history, key.id, &update);
+    }
+    let partition = history.partition(key.id);
+    if *key.group == *BYSTANDER {
+        return returns::bystander_is_untouched(partition, &update);
+    }
+    if version.is_some() {
+        partition.queue.stored.records.clear();
+    }
+    returns::observe_jobs(&mut partition.queue.managed, &update, version.is_some());
+    advance(
+        partition,
+        version.map_or(partition.queue.stored.version + 1, |version| version.number),
+        update.leader_epoch,
+    );
+    apply(partition, &update);
 }
 
 /// Two leaders must never use the same version, or the write of one would count as a repetition of the other's.
@@ -142,6 +157,7 @@ fn apply(partition: &mut PartitionHistory, update: &Update) {
         assert!(
             queue.stored.is_scheduled(&record)
                 || awaits_letter
+                || queue.managed.may_be_dropped(offset)
                 || queue.sent.contains(&(offset, Verdict::Accept))
                 || queue.dead.contains(&offset),
             "a share group finished a record without an accept or a dead letter: {record:?}"
@@ -151,6 +167,9 @@ fn apply(partition: &mut PartitionHistory, update: &Update) {
 
 /// Describes the first partition in which the group has not finished all committed records.
 pub fn unfinished(history: &History, topic: &str) -> Option<String> {
+    if history.partitions.values().any(|partition| partition.queue.managed.is_busy()) {
+        return Some("a retry of dead jobs".to_owned());
+    }
     let topic_id = history.image.topic_id(topic)?;
     history.partitions.iter().filter(|(id, _)| id.topic_id == topic_id).find_map(|(id, partition)| {
         let (start, end) = (partition.queue.stored.start_offset, partition.committed_end());

@@ -254,7 +254,7 @@ impl Fetcher {
                 let record = records.iter().find(|record| record.offset == offset);
                 let record = record.unwrap_or_else(|| panic!("a response lacks acquired offset {offset}"));
                 request.delivered(&mut self.history.lock(), id, *record, range.delivery_count);
-                if self.jobs.as_ref().is_some_and(|jobs| jobs.is_ordered) {
+                if self.jobs.as_ref().is_some_and(|jobs| jobs.is_ordered && !jobs.is_managed) {
                     backlog::is_first_of_key(&mut self.history.lock(), id, *record);
                 }
                 self.held.push(Delivery { id, offset, count: range.delivery_count, received_ms: now_ms() });

@@ -2,6 +2,7 @@
 
 mod conduct;
 mod fetcher;
+mod manager;
 mod observer;
 mod requests;
 
@@ -21,6 +22,7 @@ use rand::random_bool;
 use tokio::task::JoinSet;
 
 const MEMBERS: usize = 5;
+const MANAGERS: usize = 2;
 const JOIN_EPOCH: i32 = 0;
 const LEAVE_EPOCH: i32 = -1;
 
@@ -54,8 +56,14 @@ pub async fn start(session: &Session, scenario: &Scenario) {
         let observer = Observer { scenario: scenario.clone(), jobs, history: session.history.clone() };
         let first = observer.clone();
         OnOnlyThread(Box::pin(async move { first.await_subscription().await })).await;
-        tokio::spawn(observer.clone().watch_idleness());
-        tokio::spawn(OnOnlyThread(Box::pin(observer.watch_counts())));
+        if scenario.has_managed_jobs() {
+            for _ in 0..MANAGERS {
+                tokio::spawn(OnOnlyThread(Box::pin(manager::run(scenario.clone(), session.history.clone()))));
+            }
+        } else {
+            tokio::spawn(observer.clone().watch_idleness());
+            tokio::spawn(OnOnlyThread(Box::pin(observer.watch_counts())));
+        }
     }
     for _ in 0..MEMBERS {
         tokio::spawn(run_members(session.fork(), scenario.clone()));

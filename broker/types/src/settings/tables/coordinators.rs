@@ -86,13 +86,13 @@ pub const ROWS: &[Setting] = &[
         .applied("Minimum interval between assignment computations for a share group."),
     row("group.share.assignors", Kind::List, "simple", ANY, Medium, ReadOnly)
         .ignored("Share groups always use the simple assignor."),
-    row("group.share.delivery.count.limit", Kind::Int, "5", between(2, 10), Medium, ReadOnly)
-        .applied("Number of deliveries after which a share group gives a record up."),
+    row("group.share.delivery.count.limit", Kind::Int, "5", between(1, 32_767), Medium, ReadOnly)
+        .applied("Number of deliveries after which a share group gives a record up. Unless this is set, a declared queue has 36."),
     row("group.share.heartbeat.interval.ms", Kind::Int, "5000", at_least(1), Medium, ReadOnly)
         .applied("Heartbeat interval that the coordinator sets for share group members."),
     row("group.share.max.assignment.interval.ms", Kind::Int, "15000", at_least(0), Medium, ReadOnly)
         .applied("Highest share.assignment.interval.ms that a group may set."),
-    row("group.share.max.delivery.count.limit", Kind::Int, "10", between(5, 25), Medium, ReadOnly)
+    row("group.share.max.delivery.count.limit", Kind::Int, "32767", between(5, 32_767), Medium, ReadOnly)
         .applied("Highest share.delivery.count.limit that a group may set."),
     row("group.share.max.heartbeat.interval.ms", Kind::Int, "15000", at_least(1), Medium, ReadOnly)
         .applied("Highest share.heartbeat.interval.ms that a group may set."),
@@ -122,7 +122,7 @@ pub const ROWS: &[Setting] = &[
         .applied("Maximum number of members in a share group."),
     row("group.share.min.assignment.interval.ms", Kind::Int, "0", at_least(0), Medium, ReadOnly)
         .applied("Lowest share.assignment.interval.ms that a group may set."),
-    row("group.share.min.delivery.count.limit", Kind::Int, "2", between(2, 5), Medium, ReadOnly)
+    row("group.share.min.delivery.count.limit", Kind::Int, "1", between(1, 5), Medium, ReadOnly)
         .applied("Lowest share.delivery.count.limit that a group may set."),
     row("group.share.min.heartbeat.interval.ms", Kind::Int, "5000", at_least(1), Medium, ReadOnly)
         .applied("Lowest share.heartbeat.interval.ms that a group may set."),

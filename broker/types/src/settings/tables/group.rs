@@ -48,8 +48,8 @@ pub const ROWS: &[Setting] = &[
         .applied("Minimum interval between assignment computations for a share group."),
     row("share.auto.offset.reset", Kind::String, "latest", ANY, Medium, ClusterWide)
         .applied("Where a share group starts in a topic: latest, earliest, or by_duration:PnDTnHnMnS."),
-    row("share.delivery.count.limit", Kind::Int, "5", at_least(2), Medium, ClusterWide)
-        .applied("Number of deliveries after which a share group gives a record up."),
+    row("share.delivery.count.limit", Kind::Int, "5", between(1, 32_767), Medium, ClusterWide)
+        .applied("Number of deliveries after which a share group gives a record up; 32767 means never. A declared queue has 36."),
     row("share.heartbeat.interval.ms", Kind::Int, "5000", at_least(1), Medium, ClusterWide)
         .applied("Heartbeat interval that the coordinator sets for share group members."),
     row(

@@ -93,7 +93,7 @@ pub const ROWS: &[Setting] = &[
         .applied("Minimum ISR size required to accept a write with acks=all. Unless it is set, it is 2 for a topic with at \
          least three replicas."),
     row("ottla.delivery.group.enable", Kind::Boolean, "false", ANY, Medium, ClusterWide)
-        .applied("Whether the ottla-group header hides a record from all other share groups."),
+        .applied("Whether a record whose ottla-group header names a queue of this topic goes to no other share group."),
     row("ottla.delivery.max.delay.ms", Kind::Long, "0", at_least(0), Medium, ClusterWide)
         .applied("Longest delay that a record may request from share groups in a header; 0 disables delays."),
     row("ottla.delivery.ttl.enable", Kind::Boolean, "false", ANY, Medium, ClusterWide)

@@ -19,22 +19,18 @@ fn running() -> (Group, GroupsView) {
 
 #[test]
 fn a_redrive_keeps_its_end_through_all_steps_and_runs_once() {
-    for (last, phase) in [
-        (RedriveOutcome::Advanced { counts: COUNTS, is_complete: true }, RedrivePhase::Completed),
-        (RedriveOutcome::Failed { counts: COUNTS, message: "too large".to_owned() }, RedrivePhase::Failed),
-    ] {
-        let (mut resource, mut view) = running();
-        let first = RedriveOutcome::Advanced { counts: COUNTS, is_complete: false };
-        for result in [first, RedriveOutcome::Postponed("no leader".to_owned()), last] {
-            let step = reconcile(&mut resource, &mut view).redrive.unwrap();
-            assert_eq!(step.end_offsets, [8]);
-            progress(&mut resource).record(&step, result);
-        }
-        assert_eq!(reconcile(&mut resource, &mut view).redrive, None);
-        let ended = progress(&mut resource);
-        assert_eq!((ended.phase, ended.redriven, ended.skipped), (phase, 6, 2));
-        assert_eq!(ended.message.is_some(), phase == RedrivePhase::Failed);
+    let (mut resource, mut view) = running();
+    let [first, last] =
+        [false, true].map(|is_complete| RedriveOutcome::Advanced { counts: COUNTS, is_complete });
+    for result in [first, RedriveOutcome::Postponed("no leader".to_owned()), last] {
+        let step = reconcile(&mut resource, &mut view).redrive.unwrap();
+        assert_eq!(step.end_offsets, [8]);
+        progress(&mut resource).record(&step, result);
     }
+    assert_eq!(reconcile(&mut resource, &mut view).redrive, None);
+    let ended = progress(&mut resource);
+    assert_eq!((ended.phase, ended.redriven, ended.skipped), (RedrivePhase::Completed, 6, 2));
+    assert_eq!(ended.message, None);
 }
 
 #[test]
@@ -49,17 +45,7 @@ fn only_a_new_token_starts_a_redrive() {
 }
 
 #[test]
-fn a_redrive_reaches_only_declared_topics_that_the_team_may_write() {
-    let (mut resource, mut view) = running();
-    let step = reconcile(&mut resource, &mut view).redrive.unwrap();
-    assert_eq!(step.check_sources(["shop.jobs"].into_iter()), Ok(()));
-    for topic in ["shop.other", "bank.rates", "bank.loans"] {
-        assert!(step.check_sources(["shop.jobs", topic].into_iter()).unwrap_err().contains(topic));
-    }
-}
-
-#[test]
-fn a_redrive_waits_for_its_group_and_fails_without_its_letters_or_its_progress() {
+fn a_redrive_waits_for_its_group_and_fails_without_its_letters() {
     let phase_after = |change: fn(&mut GroupsView)| {
         let (mut resource, mut view) = running();
         change(&mut view);
@@ -69,8 +55,4 @@ fn a_redrive_waits_for_its_group_and_fails_without_its_letters_or_its_progress()
     assert_eq!(phase_after(|view| view.teams[0].grants.clear()), RedrivePhase::Running);
     assert_eq!(phase_after(|view| view.queues.clear()), RedrivePhase::Running);
     assert_eq!(phase_after(|view| view.topics.ids.get_mut(LETTERS).unwrap().push('2')), RedrivePhase::Failed);
-    assert_eq!(
-        phase_after(|view| view.teams[1].group_prefixes.push("shop.workers.".to_owned())),
-        RedrivePhase::Failed
-    );
 }

@@ -8,6 +8,7 @@ mod availability;
 mod backup;
 mod balance;
 mod disconnect;
+mod jobs;
 mod mirrors;
 mod move_plans;
 mod report;
@@ -87,6 +88,8 @@ fn authorize(context: &Context, request: AdminRequest) -> Result<AdminRequest, (
         AdminRequest::Mirror(MirrorRequest::DescribeOrigins {})
         | AdminRequest::DescribeActivity(_)
         | AdminRequest::Tier(TierRequest::Describe { .. }) => &[],
+        // The permissions are those on the group and the topic.
+        AdminRequest::Jobs(_) => &[],
         AdminRequest::CheckMetadata {}
         | AdminRequest::Mirror(MirrorRequest::Describe { .. })
         | AdminRequest::DescribeBroker {}
@@ -165,6 +168,7 @@ async fn execute(context: &Context, request: AdminRequest) -> AdminResponse {
         AdminRequest::ApproveProposal(approval) => {
             return balance::forward(context, Call::Prepare(approval)).await;
         }
+        AdminRequest::Jobs(request) => return jobs::handle(context, *request).await,
         AdminRequest::Mirror(request) => return mirrors::handle(context, request).await,
         AdminRequest::Tier(request) => return tier::handle(context, request).await,
         // The round trip to the controller also proves that this broker's metadata is current.

@@ -49,6 +49,7 @@ pub(super) async fn describe_broker(context: &Context) -> BrokerReport {
     report.dead_letter_failures = broker.queues.dead_letter_failures();
     report.blocked_queues =
         broker.queues.blocked().into_iter().map(|(group, cause)| (group.to_string(), cause)).collect();
+    report.paused_queues = broker.queues.paused();
     hide_groups(&mut report, |group| context.may(Operation::Describe, Resource::group(group)));
     add_backlogs(&mut report, context);
     for group in &mut report.groups {
@@ -134,6 +135,8 @@ fn hide_groups(report: &mut BrokerReport, is_visible: impl Fn(&str) -> bool) {
     report.dead_letter_failures.truncate(MAX_FAILING_QUEUES);
     hidden.blocked_queues = remove_unless(&mut report.blocked_queues, |(group, _)| is_visible(group)).len();
     report.blocked_queues.truncate(MAX_FAILING_QUEUES);
+    report.paused_queues.retain(|(group, _)| is_visible(group));
+    report.paused_queues.truncate(MAX_FAILING_QUEUES);
 }
 
 fn add_backlogs(report: &mut BrokerReport, context: &Context) {
