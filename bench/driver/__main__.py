@@ -122,7 +122,7 @@ def plan(options):
                     continue
                 if system == "kafka" and name in OURS_ALONE and not options.kafka_everywhere:
                     continue
-                if system == "kafka" and name in ("mirror-promote", "jobs-order", *WORK_SCENARIOS):
+                if system == "kafka" and name in ("mirror-promote", "jobs-order", "jobs-manage", *WORK_SCENARIOS):
                     continue
                 if system == "rabbitmq" and name != "jobs-acks":
                     continue

@@ -17,6 +17,7 @@ SHARE_SOURCE = Path(__file__).parents[2] / "broker/types/src/share.rs"
 STATE_TOPIC = "__share_group_state"
 DEAD_LETTER_TOPIC = "dlq.jobs"
 FLUSHED = {"flush.messages": "1"}
+DELAYS = {"ottla.delivery.max.delay.ms": "604800000"}
 TOPIC_RESOURCE = 2
 GROUP_RESOURCE = 32
 SHARE_COORDINATOR = 2
@@ -86,7 +87,7 @@ def declare(cluster: Cluster, partitions: int, overrides: dict[str, str]) -> str
         cluster.create(name, partitions, configs=FLUSHED)
         settings = {key: value for key, value in settings.items() if key.startswith("share.")}
     else:
-        cluster.create(name, partitions, configs=FLUSHED | _defaults("QUEUE_TOPIC_DEFAULTS"))
+        cluster.create(name, partitions, configs=FLUSHED | DELAYS)
         settings |= {"ottla.share.topics": name, "errors.deadletterqueue.topic.name": DEAD_LETTER_TOPIC}
     _configure(cluster, GROUP_RESOURCE, name, settings)
     eventually(lambda: _is_durable(cluster, name), 60)

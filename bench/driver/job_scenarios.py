@@ -5,7 +5,7 @@ import contextlib
 
 from harness.cluster import Cluster
 
-from . import job_queues, job_workers, rabbitmq, systems, traffic
+from . import job_management, job_queues, job_workers, rabbitmq, systems, traffic
 from .queue_scenarios import RECORD_BYTES
 from .steady_scenarios import measured_flags
 from .traffic import Numbers, prefixed
@@ -97,4 +97,14 @@ def wire_bytes(system: str, options: argparse.Namespace) -> Numbers:
     return prefixed("jobs-wire", numbers | {"ratio": numbers["bytes_per_s"] / numbers["per_s"] / WIRE_RECORD_BYTES})
 
 
-SCENARIOS = {"jobs-workers": workers, "jobs-order": key_order, "jobs-acks": single_acks, "jobs-wire": wire_bytes}
+def management(system: str, options: argparse.Namespace) -> Numbers:
+    return prefixed("jobs-manage", job_management.measure(_cluster(system, options)))
+
+
+SCENARIOS = {
+    "jobs-workers": workers,
+    "jobs-order": key_order,
+    "jobs-acks": single_acks,
+    "jobs-wire": wire_bytes,
+    "jobs-manage": management,
+}

@@ -345,6 +345,14 @@ JOBS = [
     production_target("jobs-acks", "per_s", "rate", "jobs/s", "higher"),
     production_target("jobs-acks", "per_cpu_s", "jobs per CPU second", better="higher", to_rabbitmq=2),
     production_target("jobs-wire", "ratio", "bytes on the wire to uncompressed size", limit=3),
+    *(
+        production_target("jobs-manage", f"{state}_page_s", f"slowest page of a million {state} jobs", "s", limit=1)
+        for state in ("due", "delayed", "dead")
+    ),
+    production_target("jobs-manage", "growth_mb", "largest growth of a broker's memory during pages", "MiB", limit=16),
+    production_target("jobs-manage", "retry_s", "retry of 100,000 dead jobs", "s", limit=10),
+    production_target("jobs-manage", "due_purge_s", "purge of a million due jobs", "s", limit=1),
+    production_target("jobs-manage", "delayed_purge_s", "purge of a million delayed jobs", "s", limit=1),
 ]
 
 MIRRORS = [
