@@ -46,7 +46,7 @@ def run(shell, example):
 
         def has_printed():
             if is_endless:
-                shell("ottla produce orders -p 0 new")
+                shell(f"ottla produce {example.split()[2]} -p 0 new")
             return process.poll() is not None or re.search(b"new|acknowledged", screen())
 
         eventually(has_printed, 60)
@@ -124,6 +124,8 @@ def prepare(command, cluster, shell):
     if command == "ottla produce":
         shell("ottla topic create a --partitions 2 && ottla produce a -p 0 one && ottla produce a -p 1 two")
         shell(r"seq 3 > lines.txt; printf '\x89PNG\r\n' > picture.png")
+    elif command == "ottla consume":
+        shell("ottla queue create jobs && echo cat > job && chmod +x job")
     elif command == "ottla group reset-offsets":
         shell("ottla group reset-offsets app --topic orders --to-latest --execute")
     elif command == "ottla transaction":
@@ -165,5 +167,9 @@ def test_all_other_examples_succeed_on_a_cluster(tmp_path):
                     delete_topics(cluster, shell)
                 if example.startswith("ottla user create") and b"alice" in shell("ottla user list"):
                     shell("ottla user delete alice")
+                if example.startswith("ottla queue retry"):
+                    shell("ottla queue resume emails && seq 18 | ottla produce emails")
+                    shell("ottla consume emails --queue emails -n 18 --exec 'exit 65'")
+                    shell("ottla consume dlq.emails --from earliest -n 18")
                 run(shell, example)
             shell(EFFECTS.get(command, "true"))

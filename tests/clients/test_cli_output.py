@@ -22,6 +22,7 @@ ESCAPED = rb"a\u001b[2J\u009b\u202e\r\nz"
 # Valid arguments for the commands that need more than a 1 in each required place.
 ARGUMENTS = {
     "ottla queue alter": "q --prefetch 2",
+    **{f"ottla queue {change}": "q --all" for change in ("retry", "discard", "run", "cancel")},
     "ottla mirror check": "--mirror-config <(echo bootstrap.servers=$OTTLA_BOOTSTRAP)",
     "ottla mirror create": "m --mirror-config <(echo bootstrap.servers=$OTTLA_BOOTSTRAP)",
     "ottla mirror update": "m --mirror-config <(echo bootstrap.servers=$OTTLA_BOOTSTRAP)",

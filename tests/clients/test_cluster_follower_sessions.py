@@ -74,7 +74,8 @@ def test_partitions_take_turns_if_only_one_batch_fits(follower, max_bytes):
         changed = {index: offsets[index]}
     assert order == [0, 1, 2] * 3
     assert follower.fetch(changed, max_bytes) == []
-    assert [list_offset(follower.wire, "t", -1, index)["Offset"] for index in offsets] == [3, 3, 3]
+    # The end also waits for the leader's own sync.
+    eventually(lambda: [list_offset(follower.wire, "t", -1, index)["Offset"] for index in offsets] == [3, 3, 3])
 
 
 def test_a_partition_that_is_neither_named_nor_changed_is_still_read_again(follower):

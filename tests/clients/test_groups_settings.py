@@ -44,7 +44,8 @@ def test_a_groups_heartbeat_interval_applies_from_its_next_heartbeat(wire, group
 
 def test_bounds_of_brokers_hold_for_groups(wire, group):
     error, words = alter(wire, group, consumer_session_timeout_ms=5)
-    assert (error, words) == (
+    # Ottla adds the allowed range.
+    assert (error, words.removesuffix("; it can be from 45000 to 60000")) == (
         "INVALID_CONFIG",
         "consumer.session.timeout.ms must be greater than or equal to group.consumer.min.session.timeout.ms",
     )
