@@ -71,13 +71,18 @@ def fill(workload: Workload, phase: int) -> None:
 
 
 def resume(cluster: StoredCluster, logs: Logs) -> None:
-    """The unfinished jobs are delivered, and a redrive returns only the letters that the stored one has not."""
+    """The unfinished jobs are delivered, and the last one dies."""
     for name in NAMES:
-        _redrive(cluster, logs, name, NOT_REDRIVEN[name])
-        *accepted, rejected = NOT_REDRIVEN[name] + UNFINISHED
-        _work(cluster, logs, name, [*((value, ACCEPT) for value in accepted), (rejected, REJECT)])
-        _redrive(cluster, logs, name, [rejected])
-        _work(cluster, logs, name, [(rejected, ACCEPT)])
+        _work(cluster, logs, name, list(zip(UNFINISHED, [ACCEPT, REJECT], strict=True)))
+
+
+def redrive(cluster: StoredCluster, logs: Logs, by_producing: bool) -> None:
+    """Returns only the letters that the stored redrive has not. That of 0.5.0 produces them again."""
+    for name in NAMES:
+        dead = [*NOT_REDRIVEN[name], UNFINISHED[-1]]
+        _redrive(cluster, logs, name, dead)
+        _catch_up(cluster, logs, name, dead if by_producing else [])
+        _work(cluster, logs, name, [(value, ACCEPT) for value in dead])
 
 
 def repeat_nothing(cluster: StoredCluster, logs: Logs) -> None:

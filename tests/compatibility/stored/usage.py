@@ -147,11 +147,13 @@ class Usage:
         """Advances the clock, so transactions must have ended. One delayed record of each group keeps waiting."""
         self.queues.resume_members()
         self.queues.deliver_available_records()
-        self.queues.deliver_after_two_hours()
-
-    def redrive_dead_jobs(self) -> None:
         if self.has_tier_level:
             declared.resume(self.cluster, self.logs)
+        self.queues.deliver_after_two_hours()
+
+    def redrive_dead_jobs(self, by_producing: bool = False) -> None:
+        if self.has_tier_level:
+            declared.redrive(self.cluster, self.logs, by_producing)
 
     def repeat_no_job(self) -> None:
         if self.has_tier_level:

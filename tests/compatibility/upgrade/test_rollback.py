@@ -32,5 +32,6 @@ def test_the_released_build_opens_what_this_build_wrote(released, layout):
         usage.finish_move_plans()
         usage.end_mirrors()
         usage.queues.deliver_after_four_hours()
+        usage.redrive_dead_jobs(by_producing=True)
         usage.repeat_no_job()
         usage.verify_records()

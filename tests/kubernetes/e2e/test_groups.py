@@ -43,7 +43,7 @@ def test_settings_follow_the_resource_and_the_group_outlives_it(other_cluster, n
         eventually(lambda: settings() == config | by_hand)
         assert work("first") == "first"
         for value, reason in (("many", "InvalidConfig"), ("1000", "Refused")):
-            namespace.patch(KIND, name, {"spec": {"config": {LIMIT: value}}})
+            namespace.patch(KIND, name, {"spec": {"config": {"share.record.lock.duration.ms": value}}})
             expect(reason)
         eventually(lambda: {"ConfigChanged", "Refused"} <= dict(namespace.events("Group", name)).keys())
         with pytest.raises(Refused, match="groupId cannot be changed"):
