@@ -14,19 +14,22 @@ const TTL: &str = "ottla.share.record.ttl.ms";
 
 /// Prepares a pass. It fails rather than leave out a topic that the user may not describe.
 pub async fn begin(admin: &Admin, query: JobQuery) -> Result<JobPass, ClientError> {
-    if query.state != JobState::Dead {
-        let group = admin.describe_group(&query.group).await?;
-        if group.kind != "share" {
-            return Err(ClientError::Misuse(format!(
-                "{:?} is a consumer group, so it has no jobs",
-                group.id
-            )));
-        }
-        if query.selection.ids.is_empty() && lag::of_queue(admin, &group).await?.has_hidden_topics {
-            return Err(ClientError::Misuse("the queue has a topic that this user may not read".to_owned()));
-        }
+    if query.state == JobState::Dead {
+        return admin.jobs(query).await;
     }
-    admin.jobs(query).await
+    let group = admin.describe_group(&query.group).await?;
+    if group.kind != "share" {
+        return Err(ClientError::Misuse(format!("{:?} is a consumer group, so it has no jobs", group.id)));
+    }
+    if !query.selection.ids.is_empty() {
+        return admin.jobs(query).await;
+    }
+    // Both wait for a leader that is still counting a new backlog, so they do that together.
+    let (lag, pass) = tokio::try_join!(lag::of_queue(admin, &group), admin.jobs(query))?;
+    if lag.has_hidden_topics {
+        return Err(ClientError::Misuse("the queue has a topic that this user may not read".to_owned()));
+    }
+    Ok(pass)
 }
 
 /// What a change has done or would do to its jobs, as a participle.
