@@ -59,6 +59,7 @@ def groups(wire):
     return {item["GroupId"] for item in wire.call("ListGroups", {}, 5)["Groups"]}
 
 
+@pytest.mark.own_security("the certificate expires within that month")
 def test_a_group_that_was_away_for_a_month_has_its_position_and_has_stopped_alerting(start_with_clock, wall):
     broker = start(start_with_clock)
     with broker.wire() as wire:

@@ -132,6 +132,7 @@ def test_decompression_bombs_take_turns(pod):
         assert set(pool.map(send, range(12))) == {"MESSAGE_TOO_LARGE"}
 
 
+@pytest.mark.own_security("a secured broker lets nobody set the log level over HTTP")
 def test_probes_are_answered_beside_slow_http_clients_and_only_localhost_sets_the_log_level(pod):
     def status(method, path, source):
         with contextlib.closing(http.client.HTTPConnection("127.0.0.1", pod.ports[1], 30, (source, 0))) as connection:

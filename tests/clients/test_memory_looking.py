@@ -27,6 +27,7 @@ def start(start_broker, megabytes, partitions):
     return broker
 
 
+@pytest.mark.own_security("the visitor has no login")
 def test_pages_say_which_groups_they_leave_out_and_the_filter_finds_them(start_broker):
     broker = start(start_broker, 64, 10)
     offsets = [{"Name": "t", "Partitions": [{"PartitionIndex": index} for index in range(10)]}]

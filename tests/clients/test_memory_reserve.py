@@ -418,8 +418,9 @@ def test_the_limits_follow_a_resized_container():
         start_application(broker)
         exhaust(wire, {add_offsets: REFUSALS[add_offsets]})
         large = batches.batch([bytes(12 * MB)])
-        with broker.wire() as other, pytest.raises((ConnectionError, ssl.SSLEOFError)):
-            produce(other, "out", large)
+        # OpenSSL keeps a failed write in the errors of its thread, and reports it for the next connection that waits.
+        with broker.wire() as other, ThreadPoolExecutor() as pool, pytest.raises((ConnectionError, ssl.SSLEOFError)):
+            pool.submit(produce, other, "out", large).result()
         resize(256)
         assert code(alter_config(wire, 2, "out", {"max.message.bytes": 13 * MB})) == "NONE"
         assert [add_offsets(wire, 1_000), code(produce(wire, "out", large))] == ["NONE"] * 2
