@@ -205,6 +205,17 @@ def test_a_lost_or_rolled_back_metadata_log_is_refilled_and_a_clone_is_refused(c
     assert_healed(cluster, ["a"])
 
 
+def test_a_broker_that_lost_its_identity_serves_its_only_replica_after_it_rejoins(cluster):
+    victim = cluster.brokers[cluster.controller() % 3 + 1]
+    create(cluster, "only", [victim.node_id])
+    write(victim, "only", "b")
+    victim.stop()
+    (victim.data_dirs[0] / "meta.properties").unlink()
+    recover(victim, "--rejoin", "--execute")
+    expect(victim.restart(), "only", ["b"])
+    assert_healed(cluster, ["a"])
+
+
 def test_a_broker_with_a_zeroed_identity_takes_no_part_in_founding(cluster):
     kill(*cluster.brokers.values())
     (cluster.brokers[1].data_dirs[0] / "meta.properties").write_bytes(bytes(100))

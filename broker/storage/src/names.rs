@@ -60,6 +60,8 @@ pub const META_PROPERTIES: &str = "meta.properties";
 pub const LOCK: &str = ".lock";
 /// Written by a clean shutdown and removed at startup.
 pub const CLEAN_SHUTDOWN: &str = ".kafka_cleanshutdown";
+/// Written by a recovery that has replaced a lost `meta.properties`, and removed at startup.
+pub const NEW_IDENTITY: &str = ".ottla_new_identity";
 /// Contains the kernel boot id under which the log directory was last used.
 pub const BOOT_ID: &str = ".ottla_boot";
 /// Contains `<boot id> <file identity>` of `meta.properties`, which differs in a copy of the log directory.

@@ -50,6 +50,11 @@ impl Replacement {
     pub fn prepare(&self, disk: &dyn Disk) -> Result<(), RecoverError> {
         for (dir, meta) in &self.identities {
             disk.create_dir_all(dir).map_err(RecoverError::io(dir))?;
+            // Otherwise the cluster would wait for the former directory, in which it has placed these logs.
+            let marker = dir.join(names::NEW_IDENTITY);
+            if !ottla_storage::stored::exists(disk, &marker)? {
+                disk.create(&marker).map_err(RecoverError::io(&marker))?;
+            }
             meta.write(disk, dir)?;
         }
         for (dir, partition) in &self.forked_logs {

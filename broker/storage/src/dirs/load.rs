@@ -9,6 +9,7 @@ use crate::error::{DiskError, IoContext, OpenError};
 use crate::log::{Log, Recovery, RecoveryReport};
 use crate::log_dir::for_each_in_parallel;
 use crate::names;
+use crate::segment::remove_if_exists;
 use ottla_types::{ErrorCode, TimestampMs, TopicId, TopicPartition};
 use parking_lot::Mutex;
 use std::collections::BTreeMap;
@@ -43,6 +44,8 @@ struct Candidate {
     dir: usize,
     path: PathBuf,
     partition: TopicPartition,
+    /// The metadata knows the log under the former id of its directory.
+    has_new_identity: bool,
 }
 
 impl LogDirs {
@@ -136,9 +139,20 @@ impl LogDirs {
                     continue;
                 }
             };
+            let has_new_identity = entries.iter().any(|entry| entry.name == names::NEW_IDENTITY);
+            if has_new_identity
+                && let Err(error) = remove_if_exists(&*self.disk, &path.join(names::NEW_IDENTITY))
+            {
+                dir.log_dir.handle_error(&error);
+            }
             for entry in entries.into_iter().filter(|entry| entry.is_dir) {
                 if let Some(partition) = self.classify(index, &entry.name, now) {
-                    candidates.push(Candidate { dir: index, path: path.join(&entry.name), partition });
+                    candidates.push(Candidate {
+                        dir: index,
+                        path: path.join(&entry.name),
+                        partition,
+                        has_new_identity,
+                    });
                 }
             }
         }
@@ -185,11 +199,11 @@ impl LogDirs {
         config_of: &(dyn Fn(&TopicPartition, Option<TopicId>) -> Arc<LogConfig> + Sync),
         report: &Mutex<LoadReport>,
     ) -> Loaded {
-        let Candidate { dir, path, partition } = candidate;
+        let Candidate { dir, path, partition, has_new_identity } = candidate;
         // A log without a topic id is given that of the current topic, so a failed read must not look like that.
         let stored_id = Log::read_topic_id(&*self.disk, path);
         let topic_id = stored_id.as_ref().ok().copied().flatten();
-        let is_moved_in = !self.dirs[*dir].has_checkpointed(partition);
+        let is_moved_in = *has_new_identity || !self.dirs[*dir].has_checkpointed(partition);
         let is_journaled = topic_id.is_some_and(|id| self.journal.lock().contains((id, partition.partition)));
         let recovery = self.dirs[*dir].recovery_of(partition, is_journaled);
         let log_dir = Arc::clone(&self.dirs[*dir].log_dir);

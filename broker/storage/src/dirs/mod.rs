@@ -168,8 +168,8 @@ impl LogDirs {
         self.hosted.read().get(partition).map(|hosted| Arc::clone(&hosted.log))
     }
 
-    /// True if this start found the log in a directory where it had not been before, as after a move by hand. An
-    /// outdated copy in a directory that was left out for a while does not count.
+    /// True if this start found the log in a directory where it had not been before, as after a move by hand or
+    /// in a directory with a new id. An outdated copy in a directory that was left out for a while does not count.
     #[must_use]
     pub fn is_moved_in(&self, partition: &TopicPartition) -> bool {
         self.hosted.read().get(partition).is_some_and(|hosted| hosted.is_moved_in)
