@@ -2,8 +2,8 @@
 
 use async_trait::async_trait;
 use bytes::Bytes;
-use futures::TryStreamExt;
 use futures::stream::BoxStream;
+use futures::{StreamExt, TryStreamExt, future};
 use std::fmt::Debug;
 use std::ops::Range;
 
@@ -34,6 +34,12 @@ pub trait Bucket: Debug + Send + Sync {
 
     /// Lists the whole names of all objects below a folder, in any order.
     fn list(&self, folder: &str) -> Pieces<String>;
+
+    /// Like [`Self::list`], but only the names that are greater than `after`.
+    fn list_after(&self, folder: &str, after: &str) -> Pieces<String> {
+        let after = after.to_owned();
+        self.list(folder).try_filter(move |name| future::ready(*name > after)).boxed()
+    }
 
     /// Lists the whole names of the folders directly within `parent`, which is empty for the top.
     async fn folders(&self, parent: &str) -> Result<Vec<String>, BucketError>;

@@ -4,7 +4,7 @@ use super::Options;
 use super::credentials::Credentials;
 use super::http::Connector;
 use crate::BucketError;
-use object_store::aws::{AmazonS3Builder, AmazonS3ConfigKey};
+use object_store::aws::{AmazonS3Builder, AmazonS3ConfigKey, Checksum};
 use object_store::azure::{AzureConfigKey, MicrosoftAzureBuilder};
 use object_store::gcp::{GoogleCloudStorageBuilder, GoogleConfigKey};
 use object_store::local::LocalFileSystem;
@@ -85,8 +85,9 @@ fn open(options: &Options, credentials: &Credentials) -> Result<Arc<dyn ObjectSt
                 (AmazonS3ConfigKey::S3Endpoint, &options.endpoint),
                 (AmazonS3ConfigKey::Region, &options.region),
             ];
-            // Hashing the body would be most of an upload's CPU time, and every object has a checksum of its own.
-            let builder = AmazonS3Builder::new().with_unsigned_payload(true);
+            // A bucket with Object Lock refuses a write without a checksum.
+            let builder =
+                AmazonS3Builder::new().with_unsigned_payload(true).with_checksum_algorithm(Checksum::SHA256);
             Arc::new(configured!(builder, "AWS_", overrides).with_bucket_name(bucket).build()?)
         }
         Cloud::Gcs => {

@@ -1,8 +1,9 @@
 //! Gives `object_store` the broker's HTTP client.
 
+use super::refusal::{Meaning, Refusal};
 use async_trait::async_trait;
 use http_body_util::BodyExt;
-use hyper::body::Incoming;
+use hyper::StatusCode;
 use object_store::client::{
     HttpClient, HttpConnector, HttpError, HttpErrorKind, HttpRequest, HttpRequestBody, HttpResponse,
     HttpResponseBody, HttpService,
@@ -19,6 +20,8 @@ use std::time::Duration;
 const RESPONSE_TIMEOUT: Duration = Duration::from_secs(10);
 /// An upload gets a further second for each such part.
 const MIN_BYTES_PER_SECOND: usize = 256 << 10;
+/// Google Cloud Storage and R2 allow one write a second to a name, and may count a refused one.
+const SAME_NAME_PAUSE: Duration = Duration::from_millis(1_100);
 const MAX_ERROR_BYTES: usize = 64 << 10;
 
 #[derive(Debug, Clone)]
@@ -82,30 +85,32 @@ impl Service {
             let kind = if error.is_connect() { HttpErrorKind::Connect } else { HttpErrorKind::Request };
             failure(kind, with_causes(&error))
         })?;
-        let (head, body) = response.into_parts();
+        let (mut head, body) = response.into_parts();
         let body = if head.status.is_success() {
             HttpResponseBody::new(
                 body.map_err(|error| failure(HttpErrorKind::Interrupted, with_causes(&error))),
             )
         } else {
-            error_code(body).await?.into()
+            let bytes = ottla_http::read_body(body, MAX_ERROR_BYTES).await;
+            let bytes = bytes.map_err(|error| failure(HttpErrorKind::Interrupted, error.to_string()))?;
+            let refusal = Refusal::parse(&String::from_utf8_lossy(&bytes));
+            match refusal.meaning(head.status) {
+                Meaning::AsItSays => {}
+                Meaning::TooSoon => {
+                    tokio::time::sleep(SAME_NAME_PAUSE).await;
+                    head.status = StatusCode::SERVICE_UNAVAILABLE;
+                }
+                Meaning::NotFromStore => {
+                    let message = format!(
+                        "404 Not Found without the error code of a store; check the endpoint and the proxy {refusal}"
+                    );
+                    return Err(failure(HttpErrorKind::Unknown, message));
+                }
+            }
+            refusal.to_string().into()
         };
         Ok(HttpResponse::from_parts(head, body))
     }
-}
-
-/// The rest of an error's body can repeat keys and tokens, so it is dropped.
-async fn error_code(body: Incoming) -> Result<String, HttpError> {
-    let bytes = ottla_http::read_body(body, MAX_ERROR_BYTES).await;
-    let bytes = bytes.map_err(|error| failure(HttpErrorKind::Interrupted, error.to_string()))?;
-    let text = String::from_utf8_lossy(&bytes);
-    let rest =
-        ["<Code>", "\"error\":"].iter().find_map(|label| text.split_once(label)).map_or("", |(_, rest)| rest);
-    let letters = rest
-        .trim_start_matches([' ', '"'])
-        .chars()
-        .take_while(|letter| letter.is_ascii_alphabetic() || *letter == '_');
-    Ok(letters.take(64).collect())
 }
 
 fn with_causes(error: &dyn Error) -> String {

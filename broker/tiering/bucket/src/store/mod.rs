@@ -6,6 +6,7 @@
 mod client;
 mod credentials;
 mod http;
+mod refusal;
 
 use crate::{Bucket, BucketError, Pieces};
 use async_trait::async_trait;
@@ -178,6 +179,30 @@ fn pieces_of(found: object_store::GetResult) -> BoxStream<'static, object_store:
     stream::iter(found.range.step_by(FILE_PIECE_BYTES as usize)).then(read_at).boxed()
 }
 
+/// A store may answer 403 for an absent object, if the right to list is limited to a prefix. Such stores list in order.
+async fn explain_refusal(
+    store: &dyn ObjectStore,
+    path: &Path,
+    error: object_store::Error,
+) -> object_store::Error {
+    let name: &str = path.as_ref();
+    let (object_store::Error::PermissionDenied { .. }, Some((folder, _))) = (&error, name.rsplit_once('/'))
+    else {
+        return error;
+    };
+    let just_before = Path::from(&name[..name.floor_char_boundary(name.len() - 1)]);
+    let mut later = store.list_with_offset(Some(&folder.into()), &just_before);
+    loop {
+        match later.try_next().await {
+            Ok(Some(listed)) if listed.location < *path => {}
+            Ok(next) if next.as_ref().is_none_or(|listed| listed.location != *path) => {
+                return object_store::Error::NotFound { path: name.to_owned(), source: error.into() };
+            }
+            _ => return error,
+        }
+    }
+}
+
 #[async_trait]
 impl Bucket for Store {
     async fn create(&self, name: &str, parts: Vec<Bytes>) -> Result<(), BucketError> {
@@ -193,7 +218,12 @@ impl Bucket for Store {
         let path = Path::from(name);
         let options = GetOptions { range: range.map(Into::into), ..GetOptions::default() };
         self.stream(IDLE_TIMEOUT, |store| {
-            let found = async move { store.get_opts(&path, options).await.map(pieces_of) };
+            let found = async move {
+                match store.get_opts(&path, options).await {
+                    Err(error) => Err(explain_refusal(&*store, &path, error).await),
+                    Ok(found) => Ok(pieces_of(found)),
+                }
+            };
             stream::once(found).try_flatten().boxed()
         })
     }
@@ -202,6 +232,13 @@ impl Bucket for Store {
         let path = Path::from(folder);
         self.stream(IDLE_TIMEOUT, move |store| {
             store.list(Some(&path)).map_ok(|object| object.location.into()).boxed()
+        })
+    }
+
+    fn list_after(&self, folder: &str, after: &str) -> Pieces<String> {
+        let (path, after) = (Path::from(folder), Path::from(after));
+        self.stream(IDLE_TIMEOUT, move |store| {
+            store.list_with_offset(Some(&path), &after).map_ok(|object| object.location.into()).boxed()
         })
     }
 
