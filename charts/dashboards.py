@@ -295,6 +295,7 @@ TIERS = [
             ("Read-only", "read_only", "orange", "Brokers that upload nothing, because the cluster does not own its folder."),
             ("Blocked", "blocked_partitions", "orange", "Replicas whose work on the bucket keeps failing; `ottla cluster health` says why."),
             ("Damaged", "damaged_partitions", "red", "Replicas that have found objects missing or damaged."),
+            ("Unreadable", "history_unreadable", "red", "Brokers to which the bucket refuses to return old records."),
             ("Upkeep failing", "upkeep_failing", "orange", "Brokers that cannot write backups, or remove deleted topics."))
     ]),
     ("Sizes", [
@@ -303,7 +304,9 @@ TIERS = [
         graph("To upload", "bytes", "An estimate of the records that are only on the disks.", tier_size("ottla_tier_pending_bytes")),
     ]),
     ("Uploads", [
-        graph("Upload lag", "s", "A restore would lose the records of this period. Up to ottla.tier.upload.interval.ms is normal.",
+        graph("Age of the backup", "s", "A restore would lose the records of this period. Up to two minutes is normal.",
+              {BROKER: gauge("ottla_backup_age_seconds", "broker")}),
+        graph("Upload lag", "s", "The longest wait of a record for its upload. Without a backup, up to ottla.tier.upload.interval.ms is normal.",
               {BROKER: gauge("ottla_tier_upload_lag_seconds", "broker")}),
         graph("Time until a disk is full", "s", "This assumes that nothing more is uploaded. It is unknown while no tiered log grows.",
               {BROKER: gauge("ottla_tier_disk_full_seconds", "broker")}),

@@ -4732,7 +4732,7 @@ spec:
                     nullable: true
                     type: string
                   previousUrl:
-                    description: The previous `url`, which confirms a change while topics are tiered. The operator copies no objects.
+                    description: The previous `url`, which confirms a change while topics use the bucket. The operator copies no objects.
                     maxLength: 1000
                     nullable: true
                     type: string
@@ -4745,13 +4745,18 @@ spec:
                     description: Restores a new Cluster from the bucket. No topic can be created until that has finished. Adding or removing this field causes a rolling restart, but a change within it needs none.
                     nullable: true
                     properties:
+                      latest:
+                        default: false
+                        description: Restores all uploaded records instead of the last moment. Transactions can then be incomplete.
+                        type: boolean
                       mode:
                         default: Preview
-                        description: '`Preview` only shows the plan in `status.restore`. `Drill` restores a cluster that only reads the bucket. `TakeOver` also makes it the owner, once, unless the original is still running.'
+                        description: '`Preview` only shows the plan in `status.restore`. `Drill` restores a cluster that only reads the bucket. `TakeOver` also makes it the owner, once, unless the original is still running. `Automatic` does the same if the Cluster is new and its bucket has a backup, and otherwise nothing, so it can stay in Git.'
                         enum:
                         - Preview
                         - Drill
                         - TakeOver
+                        - Automatic
                         type: string
                       resumeCleanup:
                         default: false
@@ -5028,7 +5033,7 @@ spec:
                 nullable: true
                 type: string
               conditions:
-                description: Ready, Healthy, Progressing, ConfigurationApplied, ZoneTolerant and ClosedByDefault. Reconciling, Stalled, Quiesced, VolumesAtRisk and FeaturesHeldBack are present only while they are true, ToleranceAtRisk only during a scale-down, RollbackPossible only after a change of the image, and LimitNear until all brokers have room again. VolumeLimitReached needs `autoGrow`, and StrimziServed needs `spec.strimzi`. BucketProblem and Restored need `spec.tieredStorage`.
+                description: Ready, Healthy, Progressing, ConfigurationApplied, ZoneTolerant and ClosedByDefault. Reconciling, Stalled, Quiesced, VolumesAtRisk and FeaturesHeldBack are present only while they are true, ToleranceAtRisk only during a scale-down, RollbackPossible only after a change of the image, and LimitNear until all brokers have room again. VolumeLimitReached needs `autoGrow`, and StrimziServed needs `spec.strimzi`. BucketProblem, BackupFound and Restored need `spec.tieredStorage`.
                 items:
                   description: Condition contains details for one aspect of the current state of this API Resource.
                   properties:
@@ -5454,6 +5459,7 @@ spec:
                     - Preview
                     - Drill
                     - TakeOver
+                    - Automatic
                     type: string
                   phase:
                     description: The step that the restore has reached.
@@ -5464,6 +5470,7 @@ spec:
                     - Planned
                     - Restored
                     - TakeOverUnconfirmed
+                    - NotNeeded
                     type: string
                   plan:
                     description: What is restored. Absent while that is unknown.
@@ -5471,6 +5478,11 @@ spec:
                     properties:
                       metadataTime:
                         description: Time at which the source last backed up a change of its topics, settings or ACLs.
+                        format: date-time
+                        nullable: true
+                        type: string
+                      moment:
+                        description: Time to which the topics that are backed up, the groups and the queues return.
                         format: date-time
                         nullable: true
                         type: string
@@ -5510,7 +5522,7 @@ spec:
                               nullable: true
                               type: integer
                             tiered:
-                              description: A topic that is not tiered is restored without records.
+                              description: A topic that is neither tiered nor backed up is restored without records.
                               type: boolean
                           required:
                           - name

@@ -373,15 +373,15 @@ def test_feature_levels_gate_the_registration_of_older_and_newer_brokers(cluster
         return ask_as_broker(leader, {"Control": request}, identity)["said"]["Control"]["RegisterBroker"]
 
     # A newer version sends unknown fields and supports a higher feature level.
-    assert "Ok" in register(8, (1, 10), software_version="9.9", mood="good")
+    assert "Ok" in register(8, (1, 11), software_version="9.9", mood="good")
     # This level's records are unknown to a version that ends at level 1.
     assert register(9, (1, 1))["Err"]["code"] == CODES["UNSUPPORTED_VERSION"]
-    assert register(9, (1, 9), transaction_version=1)["Err"]["code"] == CODES["UNSUPPORTED_VERSION"]
+    assert register(9, (1, 10), transaction_version=1)["Err"]["code"] == CODES["UNSUPPORTED_VERSION"]
     asked = ask_as_broker(leader, {"Control": {"MakeCoffee": {"cups": 2}}}, identity)
     assert asked["said"] == {"Failed": CODES["UNSUPPORTED_VERSION"]}
     assert ask_as_broker(leader, "QuorumStatus", "another-cluster")["said"] == {"Failed": 104}
     tools = KafkaTools(cluster.bootstrap)
-    code, text = tools("features", "upgrade", "--feature", "ottla.metadata.version=10", check=False)
+    code, text = tools("features", "upgrade", "--feature", "ottla.metadata.version=11", check=False)
     assert code != 0 and "only supports versions" in text
     code, text = tools("features", "downgrade", "--feature", "ottla.metadata.version=1", check=False)
     assert code != 0 and "downgrade" in text.lower(), text

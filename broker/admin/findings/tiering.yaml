@@ -101,6 +101,44 @@ BucketUpkeepFails:
     `ottla cluster health` prints the
     [cause](troubleshoot/tiered-storage.md#the-bucket-cannot-be-used-or-uploads-are-blocked).
 
+HistoryUnreadable:
+  severity: critical
+  text: broker {broker}{of_cluster} cannot read old records from the bucket
+  remedy: >-
+    bring archived objects back, or correct the bucket's policy; see docs/troubleshoot/tiered-storage.md
+  alert:
+    expr: ottla_tier_history_unreadable > 0
+    for: 5m
+  runbook: |
+    The bucket passes its check, but refuses to return some objects, so neither consumers nor a restore can read
+    them. `ottla cluster health` names a partition and the store's error. See
+    [Old records cannot be read](troubleshoot/tiered-storage.md#old-records-cannot-be-read).
+
+BackupOverdue:
+  severity: warning
+  text: the backup{of_cluster} is {age} old
+  remedy: see docs/operate/backup.md
+  alert:
+    expr: min by (namespace, cluster) (ottla_backup_age_seconds) > 1800
+    for: 5m
+    values:
+      age: "{{ $value | humanizeDuration }}"
+  runbook: |
+    A [restore](operate/restore.md) would lose all that was written in this time, and compaction waits too.
+    `ottla cluster health` names the partition or the transaction that
+    [holds the backup back](operate/backup.md#if-the-backup-falls-behind).
+
+NotBackedUp:
+  severity: notice
+  text: a restore would bring topics back without their records
+  remedy: "`ottla config set brokers ottla.backup.enable=true`, or `=false` to accept that; see docs/operate/backup.md"
+
+OtherBackupFound:
+  severity: notice
+  text: the bucket has the backup of another cluster, which this one does not continue
+  remedy: >-
+    nothing, if the clusters share the bucket; otherwise restore a new cluster; see docs/operate/restore.md
+
 RestorePending:
   severity: warning
   text: the cluster waits to be restored from its bucket

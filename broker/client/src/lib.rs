@@ -49,8 +49,8 @@ pub use ottla_types::move_plan::{
     MovePlanStatus, MoveWait, NewMovePlan, PlannedMove,
 };
 pub use ottla_types::share::{DueJobs, QueueStatus, RecordCounts};
-pub use ottla_types::tier;
 pub use ottla_types::tolerance;
+pub use ottla_types::{backup, tier};
 pub use partitioner::murmur2;
 pub use producer::{Acks, Delivered, Delivery, OutgoingRecord, Producer, ProducerOptions};
 pub use reader::Batches;

@@ -6,7 +6,9 @@
 
 use super::draft::Draft;
 use super::{Controller, ControllerResult, Reply, is_valid_topic_name, moves, sweep};
+use ottla_metadata::StaticSettings;
 use ottla_metadata::record::{self, PartitionChange, brokers, directory_bytes, topic_id_bytes};
+use ottla_metadata::record::{FolderKind, TierStage, TopicTier};
 use ottla_metadata::recovery::Generation;
 use ottla_metadata::{ConfigResource, Image, LOST_DIRECTORY, PartitionImage};
 use ottla_types::{
@@ -44,6 +46,9 @@ pub struct ReportedLog {
     /// The log may have earlier records in this folder of the bucket.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub tier_id: Option<u64>,
+    /// The log has a folder, but needs none of its records.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub is_whole: bool,
 }
 
 /// The result of a [`LogReport`].
@@ -187,10 +192,21 @@ impl Adopter {
         }
     }
 
-    /// A topic that became tiered after the metadata was written stays so, and keeps its records in the bucket.
+    /// A topic that got its folder after the metadata was written keeps it. If the log lacks some of the folder's
+    /// records, the topic is tiered.
     fn adopt_tier(&mut self, topic: TopicId, log: &ReportedLog) {
-        let known = self.draft.image.latest_tier(topic).map(|tier| tier.tier_id);
-        let Some(tier_id) = log.tier_id.filter(|_| log.tier_id > known) else { return };
+        let Some(tier_id) = log.tier_id else { return };
+        let known = self.draft.image.latest_tier(topic).cloned();
+        let is_new = known.as_ref().is_none_or(|known| known.tier_id < tier_id);
+        let is_backed_up = self.draft.image.wants_backup(&log.partition.topic, &StaticSettings::new());
+        let tier = match known.filter(|known| known.tier_id == tier_id) {
+            Some(known) if known.kind() == FolderKind::Copy && !log.is_whole => TopicTier::clone(&known),
+            _ if is_new => TopicTier::new(topic, tier_id, TierStage::Enabled),
+            _ => return,
+        };
+        if log.is_whole && is_backed_up {
+            return self.draft.push(TopicTier { kind: FolderKind::Copy as i32, ..tier });
+        }
         let resource = ConfigResource::topic(&*log.partition.topic);
         self.draft.push(record::Config {
             resource_type: resource.kind.id(),
@@ -198,7 +214,7 @@ impl Adopter {
             key: ottla_types::tier::ENABLE.to_owned(),
             value: Some(true.to_string()),
         });
-        self.draft.push(record::TopicTier::new(topic, tier_id, record::TierStage::Enabled));
+        self.draft.push(TopicTier { kind: FolderKind::Tiered as i32, ..tier });
     }
 
     /// Extends the topic to `count` partitions with placeholders, which stay offline until a log is reported.

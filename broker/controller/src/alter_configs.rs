@@ -123,6 +123,7 @@ impl Controller {
             super::share_configs::check(&draft.image, &self.config.file, key, value)?;
             validate_configs::check_listener(&draft.image, key)?;
             Self::check_default_policy(&draft.image, key, value)?;
+            Self::check_backup_setting(&draft.image, key)?;
             self.check_placement_setting(&resource.name, key, value)?;
         }
         if resource.kind == ConfigResourceKind::Group {
@@ -154,6 +155,11 @@ impl Controller {
         }
         for (key, value) in after.iter().filter(|(key, value)| before.get(*key) != Some(*value)) {
             draft.push(record(key, Some(value)));
+        }
+        if resource.kind == ConfigResourceKind::Topic
+            && let Some(topic) = draft.image.topic_id(&resource.name)
+        {
+            self.adjust_backup(draft, topic, false);
         }
         if *after != before {
             self.reconfigure_partitions(draft, &previous, resource);

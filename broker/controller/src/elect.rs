@@ -107,6 +107,7 @@ impl Controller {
                 let preferred = partition.preferred_leader();
                 let can_lead = partition.isr.contains(&preferred)
                     && draft.image.is_active(preferred)
+                    && !draft.image.is_locked_out(preferred)
                     && !self.is_disk_full(preferred, partition);
                 if can_lead && !partition.has_preferred_leader() {
                     found.push(TopicIdPartition { topic_id: topic.id, partition: index as i32 });

@@ -45,7 +45,12 @@ impl Controller {
                 partition.leader == broker && partition.isr.len() > 1 && self.is_disk_full(broker, partition)
             })
         });
-        let led: Vec<TopicIdPartition> = led.collect();
+        let led = led.collect();
+        self.move_leaders_off(draft, broker, led);
+    }
+
+    /// `broker` keeps each of these partitions that has no better leader.
+    pub(super) fn move_leaders_off(&self, draft: &mut Draft, broker: BrokerId, led: Vec<TopicIdPartition>) {
         let mut policies = TopicPolicyCache::default();
         for key in led {
             let Some(partition) = draft.image.partition(key) else { continue };

@@ -101,6 +101,7 @@ impl Controller {
         }
         self.transition(&mut draft, &broker, next);
         self.move_leaders_off_full_disks(&mut draft, id);
+        self.move_leaders_to_the_bucket(&mut draft, id);
         self.drop_hung_followers(&mut draft, id);
         self.recover_partitions(now_ms, &mut draft, id);
         self.replicate_internal_topics(&mut draft);

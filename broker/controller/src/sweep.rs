@@ -136,7 +136,10 @@ pub(super) fn update<'a>(
 ) -> PartitionUpdate<'a> {
     let mut update = PartitionUpdate::new(&draft.image, partition, key.partition, policy.min_insync_replicas);
     let followers = partition.replicas.iter().copied().filter(|replica| *replica != partition.leader);
-    update.deprioritized = followers.filter(|follower| draft.full_disks.hold(*follower, partition)).collect();
+    let is_unfit = |follower: &BrokerId| {
+        draft.full_disks.hold(*follower, partition) || draft.image.is_locked_out(*follower)
+    };
+    update.deprioritized = followers.filter(is_unfit).collect();
     if policy.unclean_election {
         update.election = Election::Unclean;
     }

@@ -5,6 +5,7 @@
 pub mod acl;
 mod api_error;
 pub mod backoff;
+pub mod backup;
 pub mod balance;
 mod base_url;
 mod error_code;

@@ -1,5 +1,6 @@
 //! Tiered storage as administrators see it: the URL of a bucket, and the bodies of the admin API.
 
+use crate::backup::{BackupReport, DeletedTopic, PeerRequest, PeerResponse, Uploaded};
 use crate::{Offset, TimestampMs, TopicIdPartition};
 use serde::{Deserialize, Serialize};
 
@@ -94,6 +95,21 @@ pub enum TierRequest {
         partition: TopicIdPartition,
         last_offset: Offset,
     },
+    /// Makes the present the moment to which a restore returns. With `is_final`, all brokers are stopping.
+    Upload {
+        is_final: bool,
+    },
+    ListDeleted {},
+    /// Brings back the deleted topic with this id, under this name.
+    Undelete {
+        id: String,
+        name: String,
+    },
+    /// Erases the records of the deleted topic with this id. An unknown id only shows whether that is possible.
+    Purge {
+        id: String,
+    },
+    Backup(PeerRequest),
 }
 
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
@@ -112,6 +128,19 @@ pub struct Restore {
     /// Takes the bucket over even if its owner is still running.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub force: bool,
+    /// Restores all that was uploaded, instead of the last moment.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub latest: bool,
+    /// A cluster that is in use, or whose bucket has no backup, continues without a restore.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub if_needed: bool,
+}
+
+impl Restore {
+    #[must_use]
+    pub const fn new(source: Option<String>, mode: RestoreMode) -> Self {
+        Self { source, mode, force: false, latest: false, if_needed: false }
+    }
 }
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
@@ -119,10 +148,19 @@ pub struct Restore {
 pub enum RestoreMode {
     /// Changes nothing.
     Preview,
+    /// A preview that also reads every object.
+    Verify,
     /// The restored cluster only reads the bucket.
     Drill,
     /// The restored cluster becomes the owner, and the original can no longer change the bucket.
     TakeOver,
+}
+
+impl RestoreMode {
+    #[must_use]
+    pub const fn changes_cluster(self) -> bool {
+        matches!(self, Self::Drill | Self::TakeOver)
+    }
 }
 
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
@@ -134,6 +172,9 @@ pub enum TierResponse {
     Restore(RestoreState),
     TakeOverPreview(TakeOverPreview),
     Compared { loss: Option<String> },
+    Uploaded(Uploaded),
+    Deleted(Vec<DeletedTopic>),
+    Backup(PeerResponse),
     Done {},
 }
 
@@ -149,6 +190,8 @@ pub enum RestoreState {
     /// The takeover is refused, because the owner of the bucket is still running. A program must not repeat the
     /// request by itself, or it would succeed at the owner's next restart.
     SourceIsRunning {},
+    /// See [`Restore::if_needed`].
+    NotNeeded {},
 }
 
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
@@ -157,12 +200,16 @@ pub struct RestorePlan {
     pub source: String,
     /// The time at which the source last backed up a change of its topics, settings or ACLs.
     pub metadata_time: TimestampMs,
+    /// The time to which the topics that are backed up, the groups and the queues return.
+    pub moment: Option<TimestampMs>,
     pub topics: Vec<RestoredTopic>,
     pub acls: usize,
     /// The groups with committed offsets, and the share groups.
     pub groups: usize,
     /// Sentences about what is not restored.
     pub warnings: Vec<String>,
+    /// The number of partitions that the bucket cannot return whole. A warning names the first ones.
+    pub damaged_partitions: usize,
 }
 
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
@@ -170,7 +217,7 @@ pub struct RestorePlan {
 pub struct RestoredTopic {
     pub name: String,
     pub partitions: usize,
-    /// Any other topic is restored without records.
+    /// The topic is tiered or backed up. Any other one is restored without records.
     pub is_tiered: bool,
     pub offsets: u64,
     pub bytes: u64,
@@ -199,6 +246,8 @@ pub struct TieredPartition {
     pub pending_bytes: Option<u64>,
     /// Every record that was committed before this time is in the bucket.
     pub complete_until: Option<TimestampMs>,
+    /// The topic is only backed up, so its replicas give up no records.
+    pub is_copy: bool,
 }
 
 /// What one replica has on its disk.
@@ -238,6 +287,9 @@ pub struct TierReport {
     pub more_damaged: usize,
     /// Why a backup, or the removal of a deleted topic's objects, keeps failing.
     pub upkeep_error: Option<String>,
+    /// A partition whose old records the bucket keeps refusing to return, with the cause.
+    pub unreadable: Option<(String, String)>,
+    pub backup: BackupReport,
     /// The time until a volume is full if nothing is uploaded. `None` while no tiered log grows.
     pub seconds_until_full: Option<u64>,
     /// The cluster creates no topics until a restore has finished.

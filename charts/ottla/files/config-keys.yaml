@@ -404,6 +404,7 @@ Topic:
 - min.cleanable.dirty.ratio
 - min.compaction.lag.ms
 - min.insync.replicas
+- ottla.backup.enable
 - ottla.delivery.group.enable
 - ottla.delivery.max.delay.ms
 - ottla.delivery.ttl.enable

@@ -436,6 +436,24 @@ groups:
       runbook: docs/alerts.md#ottlabucketupkeepfails
       summary: Broker {{ $labels.broker }} of cluster {{ $labels.cluster }} cannot keep the bucket up to date
       description: A broker cannot back up the metadata or the groups, or cannot remove the objects of a deleted topic. Clients are not affected, but a restore would use the last backup that succeeded. `ottla cluster health` prints the cause.
+  - alert: OttlaHistoryUnreadable
+    expr: ottla_tier_history_unreadable > 0
+    for: 5m
+    labels:
+      severity: critical
+    annotations:
+      runbook: docs/alerts.md#ottlahistoryunreadable
+      summary: Broker {{ $labels.broker }} of cluster {{ $labels.cluster }} cannot read old records from the bucket
+      description: The bucket passes its check, but refuses to return some objects, so neither consumers nor a restore can read them. `ottla cluster health` names a partition and the store's error. See Old records cannot be read.
+  - alert: OttlaBackupOverdue
+    expr: min by (namespace, cluster) (ottla_backup_age_seconds) > 1800
+    for: 5m
+    labels:
+      severity: warning
+    annotations:
+      runbook: docs/alerts.md#ottlabackupoverdue
+      summary: The backup of cluster {{ $labels.cluster }} is {{ $value | humanizeDuration }} old
+      description: A restore would lose all that was written in this time, and compaction waits too. `ottla cluster health` names the partition or the transaction that holds the backup back.
   - alert: OttlaProduceSlow
     expr: histogram_quantile(0.99, sum by (namespace, cluster, le) (rate(ottla_request_duration_seconds_bucket{api="Produce", stage="total"}[5m]))) > 1
     for: 10m

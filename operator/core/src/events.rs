@@ -64,6 +64,9 @@ pub fn between(before: &ClusterStatus, after: &ClusterStatus) -> Vec<Event> {
     if let Some(problem) = flipped("BucketProblem").filter(|problem| problem.status == "True") {
         events.push(warning(&problem.reason, &problem.message));
     }
+    if let Some(found) = flipped("BackupFound").filter(|found| found.status == "True") {
+        events.push(warning("BackupFound", &found.message));
+    }
     if let Some(loss) = flipped("ToleranceAtRisk").filter(|loss| loss.status == "True") {
         events.push(warning("ToleranceAtRisk", &loss.message));
     }

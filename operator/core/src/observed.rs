@@ -58,6 +58,8 @@ pub struct BucketView {
     /// These are read only for a [`Cluster::abandoned_bucket`], and while a broker cannot use the bucket. `None` if
     /// they are unknown.
     pub tiered_topics: Option<Vec<String>>,
+    /// Some topic may have records in an abandoned bucket.
+    pub is_in_use: bool,
 }
 
 /// Where the replicas of each topic may be, and how many of them it needs.

@@ -164,7 +164,8 @@ class S3Bucket:
 class Proxy(http.server.ThreadingHTTPServer):
     """Forwards plain HTTP to a store, and records the method and the path of each request.
 
-    `intercept(request)` may block, change the request's `headers` or `body`, or return the status of an error.
+    `intercept(request)` may block, change the request's `headers` or `body`, or return the status of an error,
+    alone or with its code.
     `loses_response(request)` says whether to close the connection after the store has handled the request.
     """
 
@@ -229,8 +230,9 @@ class _Request(http.server.BaseHTTPRequestHandler):
         proxy.requests.append((self.command, self.path))
         time.sleep(proxy.delay)
         if status := proxy.intercept(self):
+            status, code = status if isinstance(status, tuple) else (status, "Injected")
             # S3 also repeats parts of the request in its errors.
-            error = f"<Error><Code>Injected</Code><Request>{self.headers['Authorization']}</Request></Error>"
+            error = f"<Error><Code>{code}</Code><Request>{self.headers['Authorization']}</Request></Error>"
             self.respond(status, [("ETag", '"0"')], error.encode())
             return
         with contextlib.closing(http.client.HTTPConnection(proxy.target, timeout=60)) as store:

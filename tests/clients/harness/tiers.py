@@ -23,6 +23,8 @@ FAST = {
     "ottla.tier.object.bytes": 4096,
     "ottla.tier.backup.interval.ms": 200,
     "auto.leader.rebalance.enable": "false",
+    # The tests of tiering decide themselves what is uploaded. Those of the backup turn it on.
+    "ottla.backup.enable": "false",
 }
 TIERED = {"remote.storage.enable": "true", "local.retention.ms": 200}
 KEEPING = {"local.retention.ms": -2}
@@ -72,7 +74,8 @@ class Tiered(Cluster):
     def __init__(self, settings, size=1, **options):
         replicas = min(size, 3)
         layout = {"default.replication.factor": replicas, "min.insync.replicas": min(size, 2)}
-        super().__init__(size, {**layout, **FAST, **settings}, **options)
+        chosen = {key: value for key, value in {**layout, **FAST, **settings}.items() if value is not None}
+        super().__init__(size, chosen, **options)
 
     def topic(self, name, configs=None, partitions=1, on=None):
         configs = {**TIERED, **(configs or {})}

@@ -76,6 +76,7 @@ def tier(name, broker=1):
     return series(f"ottla_tier_{name}", broker=broker)
 
 
+BACKUP_AGE = series("ottla_backup_age_seconds", broker="1")
 DISKS_LAST = tier("disk_full_seconds", broker=2)
 
 
@@ -88,7 +89,8 @@ HEALTHY = {
     # The disks hold an hour of records, and the bucket is briefly away.
     DISKS_LAST: 3600,
     **{tier(name): lambda minute: minute == 200 for name in ("bucket_failing", "blocked_partitions", "upkeep_failing")},
-    **{tier(name): 0 for name in ("read_only", "damaged_partitions")},
+    **{tier(name): 0 for name in ("read_only", "damaged_partitions", "history_unreadable")},
+    BACKUP_AGE: 120,
     # A restart degrades the cluster, and displaces new replicas for a while. Other risks cannot be repaired.
     at_risk("degraded"): lambda minute: 1 if minute in ROLL else None,
     at_risk("displaced"): lambda minute: 1 if 70 <= minute < 80 else None,
@@ -248,6 +250,9 @@ INCIDENTS = [
      "Broker 1 of cluster prod has found damage of 2 partitions in the bucket"),
     ("BucketUpkeepFails", 15, {tier("upkeep_failing"): 1}, {"broker": "1"},
      "Broker 1 of cluster prod cannot keep the bucket up to date"),
+    ("HistoryUnreadable", 5, {tier("history_unreadable"): 1}, {"broker": "1"},
+     "Broker 1 of cluster prod cannot read old records from the bucket"),
+    ("BackupOverdue", 5, {BACKUP_AGE: 3600}, {}, "The backup of cluster prod is 1h 0m 0s old"),
     ("TransactionHangs", 1, {series("ottla_late_transaction_idle_seconds", **TRANSACTION): 1300}, TRANSACTION,
      "Partition invoices-3 of cluster prod has a late transaction of producer 7 at offset 120"),
     ("NoController", 1, {series("ottla_active_controller", broker=0): 0}, {}, "Cluster prod has 0 active controllers"),

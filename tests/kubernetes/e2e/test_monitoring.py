@@ -35,7 +35,7 @@ MOVE_ONLY = re.compile(r"ottla_move_(copied_offsets|throttled)")
 # Series that need a second cluster. The test of Mirrors checks them.
 MIRROR_ONLY = re.compile(r"ottla_mirror_|ottla_operator_mirrors_")
 # Series that need a bucket. A test of the console checks them.
-TIER_ONLY = re.compile(r"ottla_tier_")
+TIER_ONLY = re.compile(r"ottla_tier_|ottla_backup_")
 # Series that need a large backlog, or records that a group has missed. The client tests check them.
 BACKLOG_ONLY = re.compile(r"ottla_share_large_backlog_bytes|ottla_group_missed_records")
 # Alerts that this trouble begins to raise.

@@ -121,6 +121,29 @@ def test_a_cluster_is_restored_after_the_loss_of_all_volumes(tier, other_cluster
         assert_no_credentials(cluster, release)
 
 
+def test_one_manifest_backs_up_undeletes_and_restores_with_default_settings(tier, other_cluster, events, copy):
+    cluster = other_cluster
+    spec = {**cluster.spec, "replicas": 3, "tieredStorage": {**tier, "restore": {"mode": "Automatic"}}}
+    cluster.create(**spec).wait_settled(3)
+    assert cluster.status()["restore"]["phase"] == "NotNeeded"
+    events.create(partitions=1).wait_ready()
+    cluster.ottla("produce", events.name, *RECORDS)
+    cluster.ottla("topic", "delete", events.name, "--yes")
+    cluster.ottla("topic", "undelete", events.name)
+    events.wait_ready()
+    cluster.ottla("produce", events.name, "unsaved")
+    destroy(cluster)
+
+    copy.create(**cluster.spec, replicas=1, tieredStorage=tier).wait_settled(1)
+    eventually(lambda: copy.condition("BackupFound")[0] == "True", what="the backup is named")
+    destroy(copy)
+
+    cluster.create(**spec).wait_settled(3)
+    assert cluster.condition("Restored")[0] == "True"
+    events.wait_ready()
+    assert cluster.read(events.name) == [*RECORDS, "unsaved"]
+
+
 def test_a_drill_beside_the_original_can_take_over_later(tier, other_cluster, events, copy):
     original = other_cluster
     spec = {**original.spec, "config": CONFIG, "replicas": 1}
@@ -175,7 +198,7 @@ def test_mistakes_are_explained_and_restart_no_broker(tier, other_cluster, event
     assert cluster.read(events.name) == RECORDS
     assert cluster.uids() == pods
 
-    events.change(config={"remote.log.delete.on.disable": "true"})
+    events.change(config={"remote.log.delete.on.disable": "true", "ottla.backup.enable": "false"})
     events.wait_ready()
     cluster.wait_settled(1)
     assert "tieredStorage" not in cluster.status()

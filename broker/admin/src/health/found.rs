@@ -591,6 +591,42 @@ pub(super) fn bucket_upkeep_fails(broker: impl Display) -> Problem {
     )
 }
 
+pub(super) fn history_unreadable(broker: impl Display) -> Problem {
+    Problem::new(
+        "HistoryUnreadable",
+        Severity::Critical,
+        format!("broker {broker} cannot read old records from the bucket"),
+        "bring archived objects back, or correct the bucket's policy; see docs/troubleshoot/tiered-storage.md",
+    )
+}
+
+pub(super) fn backup_overdue(age: impl Display) -> Problem {
+    Problem::new(
+        "BackupOverdue",
+        Severity::Warning,
+        format!("the backup is {age} old"),
+        "see docs/operate/backup.md",
+    )
+}
+
+pub(super) fn not_backed_up() -> Problem {
+    Problem::new(
+        "NotBackedUp",
+        Severity::Notice,
+        "a restore would bring topics back without their records",
+        "`ottla config set brokers ottla.backup.enable=true`, or `=false` to accept that; see docs/operate/backup.md",
+    )
+}
+
+pub(super) fn other_backup_found() -> Problem {
+    Problem::new(
+        "OtherBackupFound",
+        Severity::Notice,
+        "the bucket has the backup of another cluster, which this one does not continue",
+        "nothing, if the clusters share the bucket; otherwise restore a new cluster; see docs/operate/restore.md",
+    )
+}
+
 pub(super) fn restore_pending() -> Problem {
     Problem::new(
         "RestorePending",

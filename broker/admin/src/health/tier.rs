@@ -12,6 +12,16 @@ impl Findings {
         for (id, tier) in tiers() {
             self.add(all_about(problems(id, tier), Subject::Broker(id)));
         }
+        let backups = || tiers().map(|(_, tier)| &tier.backup);
+        if let Some(seconds) = backups().filter_map(|backup| backup.overdue_seconds).min() {
+            let cause = backups().find_map(|backup| backup.held_by.as_deref());
+            let overdue = found::backup_overdue(format_duration(seconds.saturating_mul(1_000)));
+            self.add([overdue.detail(cause.unwrap_or("no broker can take a moment"))]);
+        }
+        let unprotected = backups().find_map(|backup| backup.unprotected.as_ref());
+        self.add(unprotected.map(|topics| found::not_backed_up().detail(topics)));
+        let others = backups().map(|backup| &backup.other_backups).find(|others| !others.is_empty());
+        self.add(others.map(|others| found::other_backup_found().detail(others.join(", "))));
         if tiers().any(|(_, tier)| tier.awaits_restore) {
             let detail = "it creates no topics until the restore has finished";
             self.add([found::restore_pending().detail(detail)]);
@@ -53,6 +63,9 @@ fn problems(id: i32, tier: &TierReport) -> Vec<Problem> {
         let more =
             if tier.more_blocked == 0 { String::new() } else { format!(" and {} more", tier.more_blocked) };
         problems.push(found::uploads_blocked(id).detail(format!("{first}: {cause}{also}{more}; {forecast}")));
+    }
+    if let Some((partition, cause)) = &tier.unreadable {
+        problems.push(found::history_unreadable(id).detail(format!("{partition}: {cause}")));
     }
     if let Some(cause) = &tier.upkeep_error {
         problems.push(found::bucket_upkeep_fails(id).detail(cause));

@@ -2,6 +2,7 @@
 
 mod acls;
 mod activity;
+mod backup;
 mod balance;
 mod batch;
 mod cluster;

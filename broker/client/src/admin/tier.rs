@@ -104,7 +104,11 @@ impl Admin {
         }
     }
 
-    async fn ask_first_broker(&self, what: &str, request: TierRequest) -> Result<AdminResponse, ClientError> {
+    pub(super) async fn ask_first_broker(
+        &self,
+        what: &str,
+        request: TierRequest,
+    ) -> Result<AdminResponse, ClientError> {
         let first = self.client().broker_ids().await?.into_iter().min();
         let no_broker = || ClientError::Protocol {
             what: what.to_owned(),

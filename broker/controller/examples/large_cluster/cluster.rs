@@ -32,7 +32,8 @@ impl Cluster {
             name: feature::METADATA_VERSION.into(),
             level: feature::METADATA_VERSION_MAX,
         };
-        let founding = [record::Cluster { cluster_id: CLUSTER_ID.into() }.into(), level.into()];
+        let founding =
+            [record::Cluster { cluster_id: CLUSTER_ID.into(), backs_up: true }.into(), level.into()];
         image.apply(&founding, 1, &mut ImageDelta::default()).expect("the first records apply");
         let node = NodeId::new(BrokerId(1), directory(BrokerId(1)));
         let quorum =

@@ -30,7 +30,11 @@ pub fn backup_of(image: &Image) -> Image {
             Some(Kind::Config(config)) if config.resource_type == ConfigResourceKind::Topic.id() => {
                 !config.key.ends_with(".throttled.replicas")
             }
-            Some(Kind::Topic(_) | Kind::TopicTier(_) | Kind::ProducerIds(_)) => true,
+            Some(Kind::TopicTier(tier)) => {
+                tier.cuts.clear();
+                true
+            }
+            Some(Kind::Topic(_) | Kind::ProducerIds(_)) => true,
             _ => is_copied_as_is(&record),
         };
         if is_kept {
@@ -74,7 +78,7 @@ pub fn omissions(image: &Image) -> Vec<String> {
 pub fn is_copied_as_is(record: &MetadataRecord) -> bool {
     match &record.kind {
         Some(Kind::AccessControlEntry(_) | Kind::ClientQuota(_)) => true,
-        Some(Kind::TopicTier(tier)) => tier.stage() == TierStage::Retired,
+        Some(Kind::TopicTier(tier)) => matches!(tier.stage(), TierStage::Retired | TierStage::Deleted),
         Some(Kind::Config(config)) => match ConfigResourceKind::from_id(config.resource_type) {
             Some(ConfigResourceKind::Group | ConfigResourceKind::ClientMetrics) => true,
             Some(ConfigResourceKind::Broker) => {

@@ -3,10 +3,13 @@
 use super::{COORDINATOR_TOPICS, KeptRetention, is_copied_as_is};
 use crate::{CreateTopic, RestoredTier, TierCommand, TopicToRestore};
 use ottla_metadata::diagnostics::Examples;
+use ottla_metadata::record::TopicTier;
 use ottla_metadata::recovery::{Generation, producer_id_after};
 use ottla_metadata::{ConfigResource, Image, MetadataRecord, TopicImage, placement};
+use ottla_types::backup::Cut;
 use ottla_types::settings::PLACEMENT_RACKS;
 use ottla_types::{LeaderEpoch, Offset, TimestampMs, TopicId, is_internal_topic};
+use prost::Message;
 use std::collections::BTreeMap;
 
 const RECORDS_PER_COMMAND: usize = 500;
@@ -25,6 +28,10 @@ pub struct Steps {
 pub struct Uploads {
     /// The partitions of each tiered topic.
     pub end_offsets: BTreeMap<TopicId, Vec<Offset>>,
+    /// The partitions of each topic that returns to a moment.
+    pub cuts: BTreeMap<TopicId, Vec<Cut>>,
+    /// The state of the groups and queues at that moment.
+    pub coordinator_objects: Option<Vec<String>>,
     /// The highest epoch of their authors.
     pub latest_epoch: LeaderEpoch,
 }
@@ -38,7 +45,7 @@ impl Steps {
         uploads: Uploads,
         now: TimestampMs,
     ) -> Result<Self, String> {
-        let Uploads { mut end_offsets, latest_epoch } = uploads;
+        let Uploads { mut end_offsets, mut cuts, coordinator_objects, latest_epoch } = uploads;
         let partitions = backup.topics().values().flat_map(|topic| &topic.partitions);
         let latest_epoch = partitions.map(|partition| partition.leader_epoch).fold(latest_epoch, Ord::max);
         let generation =
@@ -47,7 +54,8 @@ impl Steps {
         let leader_epoch = generation.starting_leader_epoch(now.unsigned_abs() / 100);
 
         let next_producer_id = producer_id_after(backup.next_producer_id(), now);
-        let mut commands = vec![TierCommand::BeginRestore { root: root.to_owned(), next_producer_id }];
+        let mut commands =
+            vec![TierCommand::BeginRestore { root: root.to_owned(), next_producer_id, coordinator_objects }];
         let copied: Vec<MetadataRecord> = backup.to_records().filter(is_copied_as_is).collect();
         for records in copied.chunks(RECORDS_PER_COMMAND) {
             commands.push(TierCommand::RestoreRecords(ottla_metadata::encode(records).to_vec()));
@@ -58,8 +66,18 @@ impl Steps {
         let mut changes = Changes::default();
         let mut topics = Vec::new();
         for topic in of_clients.chain(of_coordinators) {
-            let tier = backup.tier_id(topic.id).zip(end_offsets.remove(&topic.id));
-            let tier = tier.map(|(id, end_offsets)| RestoredTier { id, end_offsets });
+            let tier = backup.folder_of(topic.id).zip(end_offsets.remove(&topic.id));
+            let tier = tier.map(|(folder, end_offsets)| {
+                let details = TopicTier {
+                    kind: folder.kind,
+                    // The moment of the source stays valid for the topics that have returned to it.
+                    backed_up_since: folder.backed_up_since.map(|_| u64::from(!cuts.contains_key(&topic.id))),
+                    folder_topic_id: folder.folder_topic_id.clone(),
+                    cuts: cuts.remove(&topic.id).unwrap_or_default(),
+                    ..TopicTier::default()
+                };
+                RestoredTier { id: folder.tier_id, end_offsets, details: details.encode_to_vec() }
+            });
             let mut layout = changes.layout(backup, target, retention, topic);
             let uploaded_partitions = tier.as_ref().map_or(0, |tier| tier.end_offsets.len() as i32);
             if uploaded_partitions > layout.partitions {

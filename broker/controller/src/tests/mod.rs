@@ -6,6 +6,7 @@ use ottla_metadata::{LeaderAndIsr, MetadataRecord, PartitionImage, feature};
 use ottla_types::{ApiError, BrokerEpoch, BrokerId, DirectoryId, ErrorCode, TopicIdPartition, Uuid};
 
 mod acls;
+mod backups;
 mod balance;
 mod brokers;
 mod capacity;
@@ -55,7 +56,7 @@ fn cluster(brokers: i32) -> Controller {
 /// The metadata of a new cluster.
 fn at_levels(metadata: i32, share: i32) -> Image {
     let mut image = Image::default();
-    image.replay(&record::Cluster { cluster_id: CLUSTER.into() }.into()).unwrap();
+    image.replay(&record::Cluster { cluster_id: CLUSTER.into(), backs_up: false }.into()).unwrap();
     for (name, level) in [(feature::METADATA_VERSION, metadata), (feature::SHARE_VERSION, share)] {
         image.replay(&record::FeatureLevel { name: name.into(), level }.into()).unwrap();
     }

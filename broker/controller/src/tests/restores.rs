@@ -77,6 +77,7 @@ fn after_a_recovery_the_unfinished_copy_of_a_reassignment_is_no_candidate() {
     for id in [2, 1] {
         let logs = vec![ReportedLog {
             tier_id: None,
+            is_whole: false,
             partition: name.clone(),
             topic_id: Some(key.topic_id),
             directory: directory(id),

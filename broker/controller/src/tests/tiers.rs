@@ -4,7 +4,7 @@ use ottla_metadata::ConfigResource;
 use ottla_types::tier::ENABLE;
 
 /// Gives a cluster its only broker, which has a bucket.
-fn with_bucket(mut controller: Controller) -> Controller {
+pub(super) fn with_bucket(mut controller: Controller) -> Controller {
     let mut request = registration(1);
     request.features.push(record::FeatureRange { name: feature::BUCKET.into(), ..Default::default() });
     controller.handle(0, Request::RegisterBroker(request));

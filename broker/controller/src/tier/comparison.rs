@@ -18,7 +18,7 @@ impl ComparedTopic {
     /// Returns `None` unless the topic is tiered.
     #[must_use]
     pub fn of(image: &Image, name: &str) -> Option<Self> {
-        let topic = image.topic_by_name(name)?;
+        let topic = image.topic_by_name(name).filter(|_| image.is_tiered(name))?;
         Some(Self {
             topic_id: topic.id,
             tier_id: image.tier_id(topic.id)?,

@@ -1,6 +1,8 @@
 //! The controller's part in tiered storage. It never touches the bucket; the brokers report what they did there.
 
+mod backup;
 mod comparison;
+mod deleted;
 mod restore;
 mod settings;
 
@@ -12,9 +14,11 @@ use super::{Controller, ControllerResult, Reply};
 use ottla_metadata::feature;
 use ottla_metadata::record::{BucketClaim, FeatureRange, Lineage, PartitionChange, TierStage, TopicTier};
 use ottla_metadata::recovery::Generation;
-use ottla_types::{ApiError, ErrorCode, LeaderEpoch, ProducerId, TopicId, TopicIdPartition};
+use ottla_types::{
+    ApiError, BrokerId, ErrorCode, LeaderEpoch, ProducerId, TimestampMs, TopicId, TopicIdPartition,
+};
 
-/// Each command may be repeated.
+/// Each command may be repeated, except that a second [`Self::BeginMoment`] fails.
 #[derive(Debug, Clone, PartialEq, Eq, serde::Serialize, serde::Deserialize)]
 pub enum TierCommand {
     /// Chooses the token with which the cluster tries to become this owner of its folder.
@@ -48,6 +52,9 @@ pub enum TierCommand {
     BeginRestore {
         root: String,
         next_producer_id: ProducerId,
+        /// See [`BucketClaim::coordinator_objects`].
+        #[serde(default, skip_serializing_if = "Option::is_none")]
+        coordinator_objects: Option<Vec<String>>,
     },
     /// An encoded batch of the records that [`crate::restore::is_copied_as_is`].
     RestoreRecords(Vec<u8>),
@@ -56,6 +63,38 @@ pub enum TierCommand {
         leader_epoch: LeaderEpoch,
     },
     FinishRestore,
+    /// Raises [`Moments::begun`](ottla_metadata::record::Moments) by one. This and the later commands require
+    /// metadata version 10.
+    BeginMoment {
+        token: u64,
+        number: u64,
+    },
+    /// The bucket has this moment.
+    PublishMoment {
+        token: u64,
+        number: u64,
+        time: TimestampMs,
+        is_final: bool,
+    },
+    /// See [`BucketClaim::locked_out`].
+    ReportAccess {
+        broker: BrokerId,
+        has_access: bool,
+    },
+    /// Dates the topics that were deleted since the last such command. The controller has no calendar.
+    DateDeletions {
+        now: TimestampMs,
+    },
+    /// Retires the folder of a deleted topic.
+    Erase {
+        topic_id: TopicId,
+    },
+    Undelete {
+        topic_id: TopicId,
+        name: String,
+        /// Replaces the topic's `retention.ms`.
+        retention_ms: Option<i64>,
+    },
 }
 
 impl Controller {
@@ -107,8 +146,8 @@ impl Controller {
                     draft.change_partition(id, change);
                 }
             }
-            TierCommand::BeginRestore { root, next_producer_id } => {
-                self.begin_restore(draft, root, next_producer_id)?
+            TierCommand::BeginRestore { root, next_producer_id, coordinator_objects } => {
+                self.begin_restore(draft, root, next_producer_id, coordinator_objects)?
             }
             TierCommand::RestoreRecords(encoded) => self.restore_records(draft, encoded)?,
             TierCommand::RestoreTopics { topics, leader_epoch } => {
@@ -117,6 +156,16 @@ impl Controller {
                 }
             }
             TierCommand::FinishRestore => self.finish_restore(draft),
+            TierCommand::BeginMoment { token, number } => self.begin_moment(draft, token, number)?,
+            TierCommand::PublishMoment { token, number, time, is_final } => {
+                self.publish_moment(draft, token, number, time, is_final)?
+            }
+            TierCommand::ReportAccess { broker, has_access } => self.report_access(draft, broker, has_access),
+            TierCommand::DateDeletions { now } => self.date_deletions(draft, now),
+            TierCommand::Erase { topic_id } => self.erase_deleted(draft, topic_id),
+            TierCommand::Undelete { topic_id, name, retention_ms } => {
+                self.undelete(draft, topic_id, name, retention_ms)?
+            }
         }
         Ok(())
     }
@@ -135,6 +184,7 @@ impl Controller {
             is_forced,
             checkpoint: 0,
             lineage: self.image.bucket_lineage().cloned(),
+            ..BucketClaim::default()
         });
     }
 
@@ -150,10 +200,13 @@ impl Controller {
             features.iter().any(|range| [feature::BUCKET, feature::CONTROLLER_ONLY].contains(&&*range.name));
         match self.image.tiered_topics().find_map(|id| self.image.topic(id)) {
             Some(topic) if !is_fit => {
-                let message = format!(
-                    "Topic {} uses tiered storage, so every broker needs ottla.tier.url.",
-                    topic.name
-                );
+                let usage = if self.image.relies_on_bucket(&topic.name) {
+                    "tiered storage"
+                } else {
+                    "ottla.backup.enable"
+                };
+                let message =
+                    format!("Topic {} uses {usage}, so every broker needs ottla.tier.url.", topic.name);
                 Err(ApiError::new(ErrorCode::InvalidRegistration, message))
             }
             _ => Ok(()),

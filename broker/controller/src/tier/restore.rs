@@ -3,10 +3,13 @@
 use crate::draft::Draft;
 use crate::topics::place;
 use crate::{Controller, CreateTopic, restore};
-use ottla_metadata::record::{self, BucketClaim, RestoreStage, TierStage, TopicTier, topic_id_bytes};
+use ottla_metadata::record::{
+    self, BucketClaim, CoordinatorObjects, FolderKind, RestoreStage, TierStage, TopicTier, topic_id_bytes,
+};
 use ottla_metadata::{ConfigResource, footprint};
 use ottla_types::settings::{CLEANUP_PAUSED, PLACEMENT_RACKS};
 use ottla_types::{ApiError, ErrorCode, LeaderEpoch, Offset, ProducerId, TopicId, is_internal_topic};
+use prost::Message;
 
 const MAX_PARTITIONS: usize = 1_000_000;
 
@@ -21,9 +24,12 @@ pub struct TopicToRestore {
 pub struct RestoredTier {
     pub id: u64,
     pub end_offsets: Vec<Offset>,
+    /// An encoded [`TopicTier`] with the remaining fields.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub details: Vec<u8>,
 }
 
-fn refusal(message: impl ToString) -> ApiError {
+pub(super) fn refusal(message: impl ToString) -> ApiError {
     ApiError::new(ErrorCode::PolicyViolation, message.to_string())
 }
 
@@ -46,11 +52,19 @@ impl Controller {
         draft: &mut Draft,
         root: String,
         next_producer_id: ProducerId,
+        coordinator_objects: Option<Vec<String>>,
     ) -> Result<(), ApiError> {
         self.require_bucket()?;
+        Self::require_backup_level(&self.image, "A restore")?;
         restore::check_target(&self.image, &root).map_err(refusal)?;
+        // The source may have deleted the objects that an earlier attempt has named.
+        draft.push(BucketClaim {
+            root,
+            restore: RestoreStage::Running as i32,
+            coordinator_objects: coordinator_objects.map(|names| CoordinatorObjects { names }),
+            ..self.image.bucket_claim().cloned().unwrap_or_default()
+        });
         if self.image.is_unused() {
-            draft.push(BucketClaim { root, restore: RestoreStage::Running as i32, ..BucketClaim::default() });
             draft.push(record::ProducerIds {
                 broker_id: -1,
                 broker_epoch: -1,
@@ -106,6 +120,22 @@ impl Controller {
                 layout.name
             )));
         }
+        let tier = tier.map(|tier| {
+            let details = TopicTier::decode(&tier.details[..]).map_err(refusal)?;
+            Ok::<_, ApiError>(TopicTier { tier_id: tier.id, restored_ends: tier.end_offsets, ..details })
+        });
+        self.create_from_bucket(draft, id, layout, tier.transpose()?, leader_epoch)
+    }
+
+    /// Creates a topic that continues the folder of `tier`.
+    pub(super) fn create_from_bucket(
+        &mut self,
+        draft: &mut Draft,
+        id: TopicId,
+        layout: CreateTopic,
+        tier: Option<TopicTier>,
+        leader_epoch: LeaderEpoch,
+    ) -> Result<(), ApiError> {
         let sets = self.replica_sets(&draft.image, &layout, MAX_PARTITIONS).map_err(|error| {
             let cause = error.message.unwrap_or_default();
             refusal(format!(
@@ -132,9 +162,18 @@ impl Controller {
             draft.push(setting(&resource, key, value));
         }
         if let Some(tier) = tier {
+            // A compacted topic is downloaded whole. Any other one serves its old records from the bucket at once.
+            let overrides = draft.image.config(&resource).cloned().unwrap_or_default();
+            let kind = match tier.kind() {
+                FolderKind::Copy if !self.is_compacted(&draft.image, &overrides) => FolderKind::RestoredCopy,
+                unchanged => unchanged,
+            };
             draft.push(TopicTier {
-                restored_ends: tier.end_offsets,
-                ..TopicTier::new(id, tier.id, TierStage::Enabled)
+                topic_id: topic_id_bytes(id),
+                stage: TierStage::Enabled as i32,
+                kind: kind as i32,
+                restored_epoch: leader_epoch.0,
+                ..tier
             });
         }
         place::record(draft, id, partitions, &sets);
@@ -145,7 +184,11 @@ impl Controller {
         if let Some(claim) =
             self.image.bucket_claim().filter(|claim| claim.restore() == RestoreStage::Running)
         {
-            draft.push(BucketClaim { restore: RestoreStage::Finished as i32, ..claim.clone() });
+            draft.push(BucketClaim {
+                restore: RestoreStage::Finished as i32,
+                coordinator_objects: None,
+                ..claim.clone()
+            });
         }
     }
 }

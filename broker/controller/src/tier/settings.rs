@@ -2,13 +2,12 @@
 
 use super::ComparedTopic;
 use crate::Controller;
-use crate::draft::Draft;
 use crate::validate_configs::invalid;
-use ottla_metadata::record::{TierStage, TopicTier};
+use ottla_metadata::record::FolderKind;
 use ottla_metadata::{ConfigResource, ConfigResourceKind, Image};
 use ottla_types::settings::{TopicKey, Value};
 use ottla_types::tier::ENABLE;
-use ottla_types::{ApiError, BrokerId, TopicId, fail_point, is_internal_topic, topic_key};
+use ottla_types::{ApiError, BrokerId, fail_point, is_internal_topic, topic_key};
 use std::collections::BTreeMap;
 
 /// The value of a local retention that stands for the topic's whole retention.
@@ -32,6 +31,12 @@ impl Controller {
                     "Turning remote.storage.enable off deletes the records in the bucket, and needs \
                      remote.log.delete.on.disable=true. To keep them and stop uploading, set remote.log.copy.disable=true.",
                 ));
+            }
+            let was_restored = image.folder_kind(topic) == Some(FolderKind::RestoredCopy);
+            if was_restored && self.is_compacted(image, after) {
+                return Err(invalid(format!(
+                    "Topic {topic} cannot be compacted, because only the bucket has the records that were restored."
+                )));
             }
             return Ok(false);
         }
@@ -66,8 +71,7 @@ impl Controller {
     }
 
     fn check_tiered_settings(&self, image: &Image, topic: &str, after: &Overrides) -> Result<(), ApiError> {
-        let policies: Vec<String> = self.effective(image, after, topic_key!("cleanup.policy"));
-        if is_internal_topic(topic) || policies.iter().any(|policy| policy == "compact") {
+        if is_internal_topic(topic) || self.is_compacted(image, after) {
             return Err(invalid("Tiered storage is not available for compacted topics."));
         }
         let is_copy_disabled: bool = self.effective(image, after, topic_key!("remote.log.copy.disable"));
@@ -100,6 +104,11 @@ impl Controller {
         Ok(())
     }
 
+    pub(super) fn is_compacted(&self, image: &Image, overrides: &Overrides) -> bool {
+        let policies: Vec<String> = self.effective(image, overrides, topic_key!("cleanup.policy"));
+        policies.iter().any(|policy| policy == "compact")
+    }
+
     fn effective<T: Value>(&self, image: &Image, overrides: &Overrides, key: TopicKey<T>) -> T {
         let inherited = || image.topic_default(key.name(), BrokerId::NONE, &self.config.file);
         key.parse(overrides.get(key.name()).cloned().or_else(inherited).as_deref())
@@ -110,7 +119,8 @@ impl Controller {
         if key != "log.cleanup.policy" || !value.contains("compact") {
             return Ok(());
         }
-        for topic in image.tiered_topics().filter_map(|id| image.topic(id)) {
+        let topics = image.tiered_topics().filter_map(|id| image.topic(id));
+        for topic in topics.filter(|topic| image.relies_on_bucket(&topic.name)) {
             if image
                 .config(&ConfigResource::topic(&*topic.name))
                 .is_none_or(|own| !own.contains_key("cleanup.policy"))
@@ -122,19 +132,5 @@ impl Controller {
             }
         }
         Ok(())
-    }
-}
-
-impl Draft {
-    pub(crate) fn set_tiered(&mut self, topic: TopicId, is_tiered: bool) {
-        match self.image.tier_id(topic) {
-            Some(tier_id) if !is_tiered => self.push(TopicTier::new(topic, tier_id, TierStage::Retired)),
-            None if is_tiered => {
-                // The offset also exceeds the ids in metadata that a recovery has lost.
-                let previous = self.image.latest_tier(topic).map_or(0, |tier| tier.tier_id);
-                self.push(TopicTier::new(topic, previous + self.image.offset() + 1, TierStage::Enabled));
-            }
-            _ => {}
-        }
     }
 }

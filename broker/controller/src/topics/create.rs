@@ -60,6 +60,7 @@ impl Controller {
             validate_configs::check(ConfigResourceKind::Topic, &topic.name, key, value)?;
             crate::share_configs::check(&self.image, &self.config.file, key, value)?;
             self.check_placement_setting(&topic.name, key, value)?;
+            Self::check_backup_setting(&self.image, key)?;
         }
         let sets = self.replica_sets(&draft.image, topic, *remaining)?;
         let replication_factor = sets.first().map_or(0, |set| set.replicas.len());
@@ -91,6 +92,7 @@ impl Controller {
             });
         }
         draft.set_tiered(topic_id, is_tiered);
+        self.adjust_backup(draft, topic_id, true);
         place::record(draft, topic_id, partitions, &sets);
         Ok(CreatedTopic {
             topic_id,

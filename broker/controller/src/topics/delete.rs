@@ -36,6 +36,7 @@ impl Controller {
                 check_not_internal(&name, "delete")?;
                 self.mutation_quota
                     .charge(draft.image.topic(id).map_or(0, |topic| topic.partitions.len()))?;
+                self.keep_deleted(&mut draft, id);
                 draft.push(RemoveTopic { topic_id: topic_id_bytes(id) });
                 Ok((id, name))
             });

@@ -11,8 +11,8 @@ pub(super) mod place;
 pub(super) mod racks;
 pub(super) mod replica_defaults;
 
-pub(super) use names::check as check_name;
 pub use names::is_valid as is_valid_topic_name;
+pub(super) use names::{check as check_name, check_collision};
 
 pub use create_partitions::NewPartitions;
 pub(crate) use place::brokers;

@@ -37,6 +37,7 @@ impl Controller {
             self.last_review = review;
             self.adjust_default_min_isrs(draft);
             self.grow_limited_topics(draft);
+            self.adjust_backups(draft);
         }
     }
 

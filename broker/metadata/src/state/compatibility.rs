@@ -1,4 +1,4 @@
-//! Pins the records of metadata versions 3 to 9 and the snapshot, and requires a fixture for every kind of record.
+//! Pins the records of metadata versions 3 to 10 and the snapshot, and requires a fixture for every kind of record.
 //!
 //! The fixtures never change. Up to level 3, they have the bytes of the released build 4633718.
 
@@ -6,6 +6,8 @@ use super::feature::METADATA_VERSION_MAX;
 use super::record::*;
 use super::{Image, ImageDelta, Membership, NodeId, decode, encode};
 use bytes::Bytes;
+use ottla_types::backup::{Cut, OpenTransaction};
+use ottla_types::{TopicId, Uuid};
 use prost::Message;
 use std::collections::HashSet;
 use std::mem::discriminant;
@@ -22,6 +24,7 @@ const LEVELS: [&[u8]; METADATA_VERSION_MAX as usize] = [
     &[],
     include_bytes!("fixtures/level-8.bin"),
     include_bytes!("fixtures/level-9.bin"),
+    include_bytes!("fixtures/level-10.bin"),
 ];
 
 fn level_3() -> Vec<MetadataRecord> {
@@ -206,6 +209,7 @@ fn the_bytes_of_level_9_are_still_read_and_written() {
         tier_id: 7,
         stage: TierStage::Retired as i32,
         restored_ends: vec![3, 4],
+        ..TopicTier::default()
     };
     let restore = RestoreStage::Finished as i32;
     let claim = BucketClaim {
@@ -223,6 +227,37 @@ fn the_bytes_of_level_9_are_still_read_and_written() {
     let lineage = Some(super::record::Lineage { generation: 1, inherited: 2, own: vec![4] });
     let forced = BucketClaim { is_forced: true, checkpoint: 6, lineage, ..BucketClaim::default() };
     assert_eq!(forced.encode_to_vec(), [0x38, 1, 0x40, 6, 0x4a, 7, 0x08, 1, 0x10, 2, 0x1a, 1, 4]);
+}
+
+#[test]
+fn the_bytes_of_level_10_are_still_read_and_written() {
+    let open = vec![OpenTransaction { producer_id: 1, first_offset: 2, commits: true }];
+    let settings = [("k".into(), "v".into())].into();
+    let tier = TopicTier {
+        kind: FolderKind::RestoredCopy as i32,
+        backed_up_since: Some(0),
+        folder_topic_id: vec![8; 16],
+        restored_epoch: 3,
+        cuts: vec![Cut { start_offset: 4, end_offset: 5, open }],
+        deleted: Some(DeletedLayout {
+            name: "t".into(),
+            partitions: 1,
+            replicas: 2,
+            settings,
+            leader_epoch: 3,
+            time: 4,
+        }),
+        ..TopicTier::new(TopicId(Uuid::from_u128(9)), 7, TierStage::Deleted)
+    };
+    let claim = BucketClaim {
+        moments: Some(Moments { begun: 2, published: 1, published_time: 3, is_final: true }),
+        locked_out: vec![4],
+        coordinator_objects: Some(CoordinatorObjects { names: vec!["o".into()] }),
+        ..BucketClaim::default()
+    };
+    let records = [Cluster { cluster_id: "c".into(), backs_up: true }.into(), tier.into(), claim.into()];
+    assert_eq!(decode(Bytes::from_static(LEVELS[9])).unwrap(), records);
+    assert_eq!(encode(&records), LEVELS[9]);
 }
 
 #[test]

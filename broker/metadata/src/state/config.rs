@@ -9,7 +9,7 @@ use super::replica_defaults::{DEFAULT_MIN_ISR, DEFAULT_REPLICATION_FACTOR};
 use super::resource::ConfigResource;
 use ottla_types::BrokerId;
 use ottla_types::settings::{self, BrokerKey, TopicKey, Value, group, topic};
-use ottla_types::share;
+use ottla_types::{backup, share};
 use std::collections::BTreeMap;
 
 /// The key of the setting that leaders and the controller must agree on (KIP-966). Its value is always taken
@@ -56,6 +56,7 @@ impl Image {
         let derived = match key {
             DEFAULT_REPLICATION_FACTOR => Some(factor(&StaticSettings::new()).to_string()),
             MIN_INSYNC_REPLICAS => Some(self.default_min_isr(factor(file)).to_string()),
+            backup::ENABLE => Some(self.backs_up_by_default.to_string()),
             _ => None,
         };
         let default = derived.as_deref().or_else(|| settings::broker::lookup(key)?.default);
@@ -76,8 +77,11 @@ impl Image {
         let mut synonyms: Vec<_> =
             own.map(|value| synonym(key, value, ConfigSource::DynamicTopic)).into_iter().collect();
         synonyms.extend(self.broker_level_values(topic::synonyms(key), None, broker, file));
-        let derived =
-            if key == MIN_INSYNC_REPLICAS { self.topic_override(topic, DEFAULT_MIN_ISR) } else { None };
+        let derived = match key {
+            MIN_INSYNC_REPLICAS => self.topic_override(topic, DEFAULT_MIN_ISR),
+            backup::ENABLE if !self.backs_up_by_default => Some("false"),
+            _ => None,
+        };
         let default = derived.or_else(|| topic::lookup(key)?.default);
         synonyms.extend(default.map(|value| synonym(key, value, ConfigSource::Default)));
         synonyms

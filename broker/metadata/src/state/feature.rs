@@ -11,10 +11,13 @@ pub const METADATA_VERSION: &str = "ottla.metadata.version";
 pub const METADATA_VERSION_MIN: i32 = 9;
 
 /// The highest supported level of [`METADATA_VERSION`].
-pub const METADATA_VERSION_MAX: i32 = 9;
+pub const METADATA_VERSION_MAX: i32 = 10;
 
 /// The first level at which the host of an ACL can be a network (KIP-1276). Before it, such a host matches no client.
 pub const NETWORK_ACLS: i32 = 7;
+
+/// The first level at which topics are backed up, and can be undeleted.
+pub const BACKUPS: i32 = 10;
 
 /// The newest transaction protocol that clients may choose; see [`ottla_types::TransactionVersion`]. Brokers
 /// serve both protocols at every level, so the level can change while producers run.

@@ -32,6 +32,7 @@ pub const LOST_DIRECTORY: DirectoryId = DirectoryId(Uuid::from_u128(1));
 pub struct Image {
     pub(super) offset: u64,
     pub(super) cluster_id: Arc<str>,
+    pub(super) backs_up_by_default: bool,
     pub(super) brokers: OrdMap<BrokerId, Arc<BrokerImage>>,
     pub(super) topics: OrdMap<TopicId, Arc<TopicImage>>,
     pub(super) topic_ids: OrdMap<Arc<str>, TopicId>,
@@ -48,6 +49,8 @@ pub struct Image {
     pub(super) mirror_topics: OrdMap<TopicId, MirrorTopicImage>,
     pub(super) tiers: OrdMap<TopicId, Arc<TopicTier>>,
     pub(super) retired_tiers: OrdSet<(TopicId, u64)>,
+    /// By the topic id and the tier id of their folders.
+    pub(super) deleted_tiers: OrdMap<(TopicId, u64), Arc<TopicTier>>,
     pub(super) bucket_claim: Option<Arc<BucketClaim>>,
     pub(super) partition_count: usize,
     pub(super) configs: OrdMap<ConfigResource, Arc<BTreeMap<String, String>>>,

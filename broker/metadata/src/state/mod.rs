@@ -10,6 +10,7 @@
 
 mod acl_record;
 mod acls;
+mod backups;
 mod batch;
 mod broker_ids;
 #[cfg(test)]

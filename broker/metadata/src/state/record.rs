@@ -12,13 +12,14 @@ pub use super::scram::{RemoveUserScramCredential, UserScramCredential};
 use bytes::Bytes;
 use ottla_types::{BrokerId, DirectoryId, TopicId, Uuid};
 
+pub use super::backups::{CoordinatorObjects, DeletedLayout, Moments};
 pub use super::handovers::MirrorHandover;
 pub use super::mirror_record::{
     EpochOffset, Mirror, MirrorFailure, MirrorItem, MirrorPartition, MirrorPhase, MirrorTopic, RemoveMirror,
 };
 pub use super::move_record::{IntendedReplicas, MoveChange, MovePlan, MoveStage, PlanState, RemoveMovePlan};
 pub use super::quota_record::{ClientQuota, QuotaEntityPart, QuotaLimit};
-pub use super::tiers::{BucketClaim, Lineage, RestoreStage, TierStage, TopicTier};
+pub use super::tiers::{BucketClaim, FolderKind, Lineage, RestoreStage, TierStage, TopicTier};
 
 /// One change to the cluster metadata.
 #[derive(Clone, PartialEq, prost::Message)]
@@ -86,6 +87,9 @@ pub struct Cluster {
     /// Kafka's cluster id: 22 characters.
     #[prost(string, tag = "1")]
     pub cluster_id: String,
+    /// The default of `ottla.backup.enable`. It is set in a cluster that began at metadata version 10 or later.
+    #[prost(bool, tag = "2")]
+    pub backs_up: bool,
 }
 
 /// An advertised listener of a broker.

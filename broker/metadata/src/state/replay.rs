@@ -69,7 +69,10 @@ impl Image {
     /// If the record does not apply. A list of partitions may then be partially applied.
     pub fn replay(&mut self, record: &MetadataRecord) -> Result<(), ReplayError> {
         match record.kind.as_ref().ok_or(ReplayError::UnknownKind)? {
-            Kind::Cluster(cluster) => self.cluster_id = cluster.cluster_id.as_str().into(),
+            Kind::Cluster(cluster) => {
+                self.cluster_id = cluster.cluster_id.as_str().into();
+                self.backs_up_by_default = cluster.backs_up;
+            }
             Kind::RegisterBroker(broker) => self.register_broker(broker)?,
             Kind::UnregisterBroker(broker) => {
                 let id = BrokerId(broker.broker_id);

@@ -92,7 +92,8 @@ impl Image {
     fn leading_records(&self) -> Vec<MetadataRecord> {
         let mut records = Vec::new();
         if !self.cluster_id.is_empty() {
-            records.push(Cluster { cluster_id: self.cluster_id.as_ref().into() }.into());
+            let cluster_id = self.cluster_id.as_ref().into();
+            records.push(Cluster { cluster_id, backs_up: self.backs_up_by_default }.into());
         }
         for (name, &level) in &self.features {
             records.push(FeatureLevel { name: name.as_ref().into(), level }.into());

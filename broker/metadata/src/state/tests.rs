@@ -266,7 +266,7 @@ proptest! {
 /// The fixture was written by the first release. A failure means that existing logs have become unreadable.
 #[test]
 fn the_first_versions_bytes_are_still_read() {
-    let mut all: Vec<MetadataRecord> = vec![Cluster { cluster_id: "c".into() }.into()];
+    let mut all: Vec<MetadataRecord> = vec![Cluster { cluster_id: "c".into(), backs_up: false }.into()];
     all.push(FeatureLevel { name: "f".into(), level: 1 }.into());
     all.push(broker(1, 3).into());
     let id = Bytes::from_static(&[9; 16]);

@@ -1,16 +1,19 @@
-//! The tiered topics, and the cluster's claim to its bucket. These records require metadata version 9.
+//! The topics with a folder in the bucket, and the cluster's claim to that bucket. These records require metadata
+//! version 9.
 
+use super::backups::{CoordinatorObjects, DeletedLayout, Moments};
 use super::error::ReplayError;
 use super::record::{MetadataRecord, parse_topic_id, topic_id_bytes};
 use super::{Image, StaticSettings, feature};
 use crate::recovery::Generation;
 use bytes::Bytes;
 use imbl::OrdSet;
-use ottla_types::{BrokerId, Offset, TopicId, broker_key};
+use ottla_types::backup::Cut;
+use ottla_types::{BrokerId, Offset, TopicId, Uuid, broker_key};
 use std::sync::Arc;
 
-/// One period in which a topic is tiered, and thereby one folder in the bucket. The setting alone does not tier a
-/// topic, because earlier builds stored it without effect.
+/// One period in which a topic is tiered or backed up, and thereby one folder in the bucket. The setting alone does
+/// not tier a topic, because earlier builds stored it without effect.
 #[derive(Clone, PartialEq, Eq, prost::Message)]
 pub struct TopicTier {
     #[prost(bytes = "bytes", tag = "1")]
@@ -23,6 +26,35 @@ pub struct TopicTier {
     /// The end of each partition in the plan of a restore, to which committed offsets are lowered.
     #[prost(int64, repeated, tag = "4")]
     pub restored_ends: Vec<Offset>,
+    /// This and the later fields require metadata version 10.
+    #[prost(enumeration = "FolderKind", tag = "5")]
+    pub kind: i32,
+    /// Set while the topic is backed up: 0 if it always was, or else a number that differs each time that begins.
+    #[prost(uint64, optional, tag = "6")]
+    pub backed_up_since: Option<u64>,
+    /// The id in the name of the folder, if the topic was undeleted.
+    #[prost(bytes = "vec", tag = "7")]
+    pub folder_topic_id: Vec<u8>,
+    /// The first leader epoch after a restore or an undeletion, or 0.
+    #[prost(int32, tag = "8")]
+    pub restored_epoch: i32,
+    /// The moment to which a restore has returned each partition. It applies to the manifests of earlier epochs.
+    #[prost(message, repeated, tag = "9")]
+    pub cuts: Vec<Cut>,
+    #[prost(message, optional, tag = "10")]
+    pub deleted: Option<DeletedLayout>,
+}
+
+/// What the replicas of a topic leave to its folder.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, prost::Enumeration)]
+#[repr(i32)]
+pub enum FolderKind {
+    /// They give up the records that are uploaded.
+    Tiered = 0,
+    /// They have all records. Only such a topic can be compacted.
+    Copy = 1,
+    /// They have all records that were written since a restore or an undeletion.
+    RestoredCopy = 2,
 }
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq, prost::Enumeration)]
@@ -32,6 +64,8 @@ pub enum TierStage {
     /// The topic was deleted or is no longer tiered, and its objects must be deleted.
     Retired = 1,
     Purged = 2,
+    /// The topic was deleted, and its objects stay so that it can be undeleted.
+    Deleted = 3,
 }
 
 /// The cluster's folder in the bucket, and its right to change it.
@@ -61,6 +95,15 @@ pub struct BucketClaim {
     pub checkpoint: u64,
     #[prost(message, optional, tag = "9")]
     pub lineage: Option<Lineage>,
+    /// This and the later fields require metadata version 10.
+    #[prost(message, optional, tag = "10")]
+    pub moments: Option<Moments>,
+    /// The brokers that cannot use the bucket although another one can.
+    #[prost(int32, repeated, tag = "11")]
+    pub locked_out: Vec<i32>,
+    /// Without a moment, a restore uses the latest backup of each partition instead.
+    #[prost(message, optional, tag = "12")]
+    pub coordinator_objects: Option<CoordinatorObjects>,
 }
 
 /// The owners whose objects can hold this cluster's records. Any other owner may have uploaded other records at the
@@ -89,7 +132,14 @@ pub enum RestoreStage {
 impl TopicTier {
     #[must_use]
     pub fn new(topic_id: TopicId, tier_id: u64, stage: TierStage) -> Self {
-        Self { topic_id: topic_id_bytes(topic_id), tier_id, stage: stage as i32, restored_ends: Vec::new() }
+        Self { topic_id: topic_id_bytes(topic_id), tier_id, stage: stage as i32, ..Self::default() }
+    }
+
+    /// The topic id and the tier id in the name of the folder.
+    #[must_use]
+    pub fn folder(&self) -> (TopicId, u64) {
+        let id = Uuid::from_slice(&self.folder_topic_id).or_else(|_| Uuid::from_slice(&self.topic_id));
+        (TopicId(id.expect("the id of a record is checked when it is replayed")), self.tier_id)
     }
 }
 
@@ -100,15 +150,31 @@ impl Image {
         self.tiers.get(&topic)
     }
 
-    /// `None` unless the topic is tiered.
+    /// `None` unless the topic is tiered or backed up.
+    #[must_use]
+    pub fn folder_of(&self, topic: TopicId) -> Option<&Arc<TopicTier>> {
+        self.latest_tier(topic).filter(|tier| tier.stage() == TierStage::Enabled)
+    }
+
     #[must_use]
     pub fn tier_id(&self, topic: TopicId) -> Option<u64> {
-        self.latest_tier(topic).filter(|tier| tier.stage() == TierStage::Enabled).map(|tier| tier.tier_id)
+        self.folder_of(topic).map(|tier| tier.tier_id)
+    }
+
+    #[must_use]
+    pub fn folder_kind(&self, topic: &str) -> Option<FolderKind> {
+        Some(self.folder_of(self.topic_id(topic)?)?.kind())
     }
 
     #[must_use]
     pub fn is_tiered(&self, topic: &str) -> bool {
-        self.topic_id(topic).is_some_and(|id| self.tier_id(id).is_some())
+        self.folder_kind(topic) == Some(FolderKind::Tiered)
+    }
+
+    /// True if only the bucket may have some of the topic's records.
+    #[must_use]
+    pub fn relies_on_bucket(&self, topic: &str) -> bool {
+        self.folder_kind(topic).is_some_and(|kind| kind != FolderKind::Copy)
     }
 
     /// True if the metadata proves that a period is over. It may be older than a log, so not knowing one proves nothing.
@@ -118,6 +184,7 @@ impl Image {
             && self.tier_id(topic) != Some(tier_id)
     }
 
+    /// The topics that are tiered or backed up.
     pub fn tiered_topics(&self) -> impl Iterator<Item = TopicId> {
         self.tiers.iter().filter(|(_, tier)| tier.stage() == TierStage::Enabled).map(|(topic, _)| *topic)
     }
@@ -186,26 +253,29 @@ impl Image {
 
     pub(super) fn set_tier(&mut self, record: &TopicTier) -> Result<(), ReplayError> {
         let topic = parse_topic_id(&record.topic_id)?;
+        // A decoded id would keep its whole snapshot in memory.
+        let record = Arc::new(TopicTier { topic_id: topic_id_bytes(topic), ..record.clone() });
+        let folder = record.folder();
+        if record.stage() == TierStage::Enabled && self.topic(topic).is_none() {
+            return Err(ReplayError::UnknownTopic(topic));
+        }
+        self.deleted_tiers.remove(&folder);
         match record.stage() {
-            TierStage::Enabled if self.topic(topic).is_none() => {
-                return Err(ReplayError::UnknownTopic(topic));
-            }
             TierStage::Enabled => {}
-            TierStage::Retired => _ = self.retired_tiers.insert((topic, record.tier_id)),
-            TierStage::Purged => _ = self.retired_tiers.remove(&(topic, record.tier_id)),
+            TierStage::Retired => _ = self.retired_tiers.insert(folder),
+            TierStage::Purged => _ = self.retired_tiers.remove(&folder),
+            TierStage::Deleted => _ = self.deleted_tiers.insert(folder, record.clone()),
         }
         let is_latest = self.latest_tier(topic).is_none_or(|latest| latest.tier_id <= record.tier_id);
         if is_latest && self.topic(topic).is_some() {
-            // A decoded id would keep its whole snapshot in memory.
-            self.tiers
-                .insert(topic, Arc::new(TopicTier { topic_id: topic_id_bytes(topic), ..record.clone() }));
+            self.tiers.insert(topic, record);
         }
         Ok(())
     }
 
     pub(super) fn remove_tier(&mut self, topic: TopicId) {
-        if let Some(tier_id) = self.tier_id(topic) {
-            self.retired_tiers.insert((topic, tier_id));
+        if let Some(folder) = self.folder_of(topic).map(|tier| tier.folder()) {
+            self.retired_tiers.insert(folder);
         }
         self.tiers.remove(&topic);
     }
@@ -215,6 +285,7 @@ impl Image {
         for (topic, tier_id) in &self.retired_tiers {
             records.push(TopicTier::new(*topic, *tier_id, TierStage::Retired).into());
         }
-        records.extend(self.tiers.values().map(|tier| MetadataRecord::from(TopicTier::clone(tier))));
+        let tiers = self.deleted_tiers.values().chain(self.tiers.values());
+        records.extend(tiers.map(|tier| MetadataRecord::from(TopicTier::clone(tier))));
     }
 }

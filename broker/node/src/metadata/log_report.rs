@@ -50,13 +50,14 @@ impl LoadedLogs {
         for (partition, topic_id) in dirs.inventory() {
             let Some(directory) = dirs.directory_of(&partition) else { continue };
             let mut latest_epoch = LeaderEpoch::NONE;
-            let mut tier_id = None;
+            let (mut tier_id, mut is_whole) = (None, false);
             if let Some(log) = dirs.get(&partition) {
                 let log = log.lock();
                 let ids = log.producers().map(|producer| producer.producer_id);
                 used = ids.filter(|id| *id < MAX_ALLOCATED_PRODUCER_ID).fold(used, Ord::max);
                 latest_epoch = log.latest_epoch().unwrap_or(latest_epoch);
                 tier_id = log.tier_id();
+                is_whole = tier_id.is_some() && !log.has_remote_records();
             }
             let (is_intact, is_repaired) = (dirs.is_intact(&partition), repaired.contains(&partition));
             logs.push(ReportedLog {
@@ -67,6 +68,7 @@ impl LoadedLogs {
                 is_intact,
                 is_repaired,
                 tier_id,
+                is_whole,
             });
         }
         // The first log of an unknown topic determines its id.

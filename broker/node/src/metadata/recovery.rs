@@ -42,7 +42,7 @@ pub fn for_quorum(stored: Stored) -> Recovered {
 /// The metadata of a new cluster, before any broker has registered.
 pub fn first_image(cluster_id: &str) -> Image {
     let mut image = Image::default();
-    let cluster = Cluster { cluster_id: cluster_id.to_owned() }.into();
+    let cluster = Cluster { cluster_id: cluster_id.to_owned(), backs_up: true }.into();
     let levels = feature::supported()
         .into_iter()
         .map(|range| FeatureLevel { name: range.name, level: range.max }.into());

@@ -56,6 +56,11 @@ const SMALL_FOLLOWER_FETCH_BYTES: usize = 64 << 10;
 
 /// Returns the future that handles a request of Kafka's protocol. The most frequent requests take a short path.
 fn handle(broker: &Arc<Services>, request: Request, kept: &mut HandlerState) -> BoxFuture<Response> {
+    if broker.tier.as_ref().is_some_and(|tier| tier.write_gate().may_be_closed())
+        && is_clients_write(&request)
+    {
+        return boxed(|| handle_after_moment(broker.clone(), request));
+    }
     let context = Context::new(Client::of(broker, &request, kept), &request);
     let is_broker = context.connection.is_broker();
     if !is_broker {
@@ -70,6 +75,33 @@ fn handle(broker: &Arc<Services>, request: Request, kept: &mut HandlerState) -> 
         ApiKey::Produce if is_small(SMALL_PRODUCE_BYTES) => small_produce(context, request.body),
         _ => boxed(|| dispatch(context, request)),
     }
+}
+
+/// Brokers' requests pass, so that the work that clients have begun comes to an end.
+fn is_clients_write(request: &Request) -> bool {
+    use ApiKey as Key;
+    let is_write = matches!(
+        request.header.api_key,
+        Key::Produce
+            | Key::OffsetCommit
+            | Key::ShareFetch
+            | Key::ShareAcknowledge
+            | Key::InitProducerId
+            | Key::AddPartitionsToTxn
+            | Key::AddOffsetsToTxn
+            | Key::TxnOffsetCommit
+            | Key::EndTxn
+    );
+    is_write && !request.connection.is_broker()
+}
+
+/// Waits while the backup marks a moment.
+async fn handle_after_moment(broker: Arc<Services>, request: Request) -> Response {
+    if let Some(tier) = &broker.tier {
+        request.connection.in_order(tier.write_gate().opened()).await;
+    }
+    let handling = handle(&broker, request, &mut None);
+    handling.await
 }
 
 fn small_fetch(context: Context, body: Bytes) -> BoxFuture<Response> {

@@ -35,7 +35,7 @@ use ottla_replication::replicas::{Outbox, Replicas};
 use ottla_replication_core::fetch_session::{self, Cache};
 use ottla_runtime::pooled;
 use ottla_storage::LogDirs;
-use ottla_tiering::Tier;
+use ottla_tiering::{Committing, Tier};
 use ottla_transactions::{Dependencies, MarkerWriter, StallWatch, TransactionCoordinator};
 use ottla_types::broker_key;
 use parking_lot::Mutex;
@@ -113,6 +113,10 @@ impl Base {
             replicas.clone(),
         );
         let (markers, transactions) = self.transactions(groups.clone());
+        if let Some(tier) = &self.tier {
+            let transactions = transactions.clone();
+            tier.attach_transactions(Committing(Box::new(move |image| transactions.committing(image))));
+        }
         let lag =
             LagMeter { clock, metadata: metadata.clone(), replicas: replicas.clone(), peers: peers.clone() };
         let queues = self.queues(groups.clone());

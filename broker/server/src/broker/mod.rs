@@ -6,6 +6,7 @@
 //! 3. Logs are loaded before the metadata that assigns their roles is applied.
 //! 4. Clients are served only after the controller has unfenced the broker.
 
+mod backup;
 mod check;
 mod components;
 mod console;
@@ -40,6 +41,7 @@ use ottla_node::process::{Host, memory};
 use ottla_node::rpc::Peers;
 use ottla_node::tls::Tls;
 use ottla_replication::fetcher::{self, ReplicaFetcherManager};
+use ottla_replication::membership::controlled_shutdown::Departure;
 use ottla_replication::membership::identity::Identity;
 use ottla_replication::membership::introductions;
 use ottla_replication::membership::lifecycle::Lifecycle;
@@ -218,6 +220,7 @@ impl Broker {
         }
         bootstrap_users::create(&services.config.sasl.bootstrap_users, &services.metadata).await;
         ottla_node::authorization::warn_of_idle_acls(services.metadata.image().acls());
+        backup::before_start(&services).await;
         gate.open(services.clone(), health);
         services.dir_mover.resume();
         Ok(Self { services, lifecycle, peers: base.peers, fetchers, background, node, server, http })
@@ -244,7 +247,11 @@ impl Broker {
             error = broker.lifecycle.replaced() => Err(error.into()),
         };
         if result.is_ok() {
-            broker.lifecycle.leave(&broker.peers, &broker.services.shutdown_clearance, stop.notified()).await;
+            let earlier = broker.services.metadata.image().moments().published;
+            let clearance = &broker.services.shutdown_clearance;
+            if broker.lifecycle.leave(&broker.peers, clearance, stop.notified()).await == Departure::WithAll {
+                backup::before_stop(&broker.services, earlier, stop.notified()).await;
+            }
         }
         broker.stop().await;
         result

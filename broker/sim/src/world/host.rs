@@ -76,6 +76,7 @@ const TIER_SETTINGS: &[&str] = &[
     "ottla.tier.object.bytes=1024",
     "ottla.tier.collection.interval.ms=7000",
     "ottla.tier.backup.interval.ms=3000",
+    "ottla.backup.enable=false",
 ];
 
 pub struct Host {

@@ -40,6 +40,24 @@ pub(crate) struct CleanPlan {
 }
 
 impl Log {
+    /// The offset below which the cleaner has compacted this replica, or 0.
+    #[must_use]
+    pub fn cleaned_offset(&self) -> Offset {
+        self.log_dir.cleaned_to(&self.partition).unwrap_or(0)
+    }
+
+    /// No record from this offset on has replaced an earlier one, or will do so in a pass that has begun.
+    #[must_use]
+    pub fn compacted_end(&self) -> Offset {
+        self.cleaned_offset().max(self.purged_offset).max(self.planned_end)
+    }
+
+    /// How often the cleaner has replaced segments since the log was opened.
+    #[must_use]
+    pub const fn swaps(&self) -> u64 {
+        self.swaps
+    }
+
     /// Computes the cleanable range of the log and how dirty it is.
     pub fn log_to_clean(&mut self, high_watermark: Offset, now: TimestampMs) -> Result<LogToClean, LogError> {
         self.check_online()?;
@@ -101,6 +119,7 @@ impl Log {
         if cleanable.dirty_bytes == 0 {
             return Ok(None);
         }
+        self.planned_end = cleanable.end_offset;
         let mut sources = Vec::new();
         for index in 0..self.segments.len() - 1 {
             let end_offset = self.segment_end(index);
@@ -173,6 +192,7 @@ impl Log {
         }
         let replaced = self.segments.replace(at..at + group.len(), Some(cleaned));
         self.was_compacted = true;
+        self.swaps += 1;
         self.positions.clear();
         self.sync.record_dir_change();
         self.debug_check();

@@ -95,6 +95,9 @@ pub struct Log {
     suspicion: Suspicion,
     /// True if the log is known to hold the output of compaction, whatever its `cleanup.policy` is now.
     was_compacted: bool,
+    swaps: u64,
+    /// The end of the last cleaning pass that was planned since the log was opened.
+    planned_end: Offset,
     positions: PositionCache,
     sync: SyncState,
     /// Serializes [`sync_through`], and is acquired before the log's own lock.

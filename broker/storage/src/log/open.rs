@@ -175,6 +175,8 @@ impl Log {
             arrivals: Vec::new(),
             suspicion: Suspicion::default(),
             was_compacted: false,
+            swaps: 0,
+            planned_end: 0,
             positions: PositionCache::default(),
             sync: SyncState::default(),
             sync_lock: Arc::default(),

@@ -109,10 +109,28 @@ impl Subject {
         Self(format!("{root}/backups/progress-{broker}"))
     }
 
+    /// The moments to which a restore can return. The sequence is the number of the moment.
+    #[must_use]
+    pub fn moments(root: &str) -> Self {
+        Self(format!("{root}/backups/moments"))
+    }
+
+    /// The state of a coordinator's partition at the moments that name it. The sequence is the number of a moment.
+    #[must_use]
+    pub fn marked_coordinator(root: &str, topic: &str, partition: i32) -> Self {
+        Self(format!("{}/{topic}-{partition}", marked_coordinators(root)))
+    }
+
     /// Empty versions, whose sequence is the checkpoint of the owner's claim.
     #[must_use]
     pub fn checkpoints(root: &str) -> Self {
         Self(format!("{root}/backups/checkpoints"))
+    }
+
+    /// True for the name of one of the versions.
+    #[must_use]
+    pub fn has(&self, name: &str) -> bool {
+        name.rsplit_once('/').is_some_and(|(folder, _)| folder == self.0)
     }
 
     fn prefix(&self, author: Author) -> String {
@@ -157,7 +175,7 @@ impl Subject {
         let mut names = some_names(bucket, &self.0).await?;
         names.sort_unstable();
         let kept = &names[names.len().saturating_sub(KEPT_VERSIONS)..];
-        Ok(kept.iter().filter_map(|name| name.rsplit('-').next()?.parse().ok()).collect())
+        Ok(kept.iter().filter_map(|name| Some(parse_version(name)?.1)).collect())
     }
 
     /// The highest sequence that `author` has stored, or 0.
@@ -180,6 +198,23 @@ impl Subject {
         let Some(name) = self.latest(bucket).await? else { return Ok(None) };
         load(bucket, &name, max_bytes).await.map(Some).map_err(TierError::of_latest_version)
     }
+}
+
+/// The folder with all subjects of [`Subject::marked_coordinator`].
+#[must_use]
+pub fn marked_coordinators(root: &str) -> String {
+    format!("{root}/backups/marked")
+}
+
+/// The author and the sequence in the name of a version.
+#[must_use]
+pub fn parse_version(name: &str) -> Option<(Author, u64)> {
+    let parts: Vec<&str> = name.rsplit('/').next()?.split('-').collect();
+    let [owner, leader_epoch, sequence] = parts[..] else { return None };
+    Some((
+        Author { owner: owner.parse().ok()?, leader_epoch: leader_epoch.parse().ok()? },
+        sequence.parse().ok()?,
+    ))
 }
 
 /// True if the bucket has neither the version `name` nor a later one.

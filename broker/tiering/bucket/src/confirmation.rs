@@ -110,13 +110,10 @@ async fn download(folder: &Folder, object: &Entry) -> Result<(), TierError> {
 
 /// A leader may have removed the object from the manifest, and then from the bucket, since `manifest` was read.
 async fn unless_removed(folder: &Folder, manifest: &Manifest, missing: Missing) -> Fate {
-    let entry_in = |manifest: &Manifest| {
-        let has_offset =
-            |entry: &&Entry| (entry.base_offset..entry.end_offset).contains(&missing.last_offset);
-        manifest.entries.iter().find(has_offset).map(|entry| entry.id)
-    };
     match Manifest::load(folder).await {
-        Ok(latest) if entry_in(&latest) == entry_in(manifest) => Fate::Keep(missing),
+        Ok(latest) if latest.id_at(missing.last_offset) == manifest.id_at(missing.last_offset) => {
+            Fate::Keep(missing)
+        }
         Ok(_) => Fate::Wait(TierError::unavailable("the objects have changed during their check")),
         Err(error) => Fate::Wait(error),
     }

@@ -30,7 +30,7 @@ impl TierError {
         Self::Unavailable(cause.to_string())
     }
 
-    pub(crate) fn damaged(name: &str, defect: &str) -> Self {
+    pub fn damaged(name: &str, defect: &str) -> Self {
         Self::Damaged(format!("the object {name} {defect}"))
     }
 

@@ -14,6 +14,7 @@ pub(crate) const INDEX_INTERVAL_BYTES: u64 = 32 << 10;
 /// A quiet partition gets a point for each second with records, up to this number.
 const MAX_TIMED_POINTS: usize = 512;
 const MAX_FOOTER_BYTES: usize = 32 << 20;
+const MAX_RESERVED_BYTES: u64 = 32 << 20;
 
 /// The beginning of a batch.
 #[derive(Clone, Copy, PartialEq, Eq, prost::Message)]
@@ -168,6 +169,7 @@ impl Builder {
             level: 0,
             data_checksum: digest.finalize() as u32,
             footer_bytes: footer.len() as u32,
+            is_merged: false,
         };
         parts.push(footer);
         NewObject { entry, parts }
@@ -246,6 +248,16 @@ impl Folder {
             missing_bytes: entry.data_bytes,
             footer: Vec::new(),
         }
+    }
+
+    /// The verified batches of an object, in memory.
+    pub async fn read_whole(&self, entry: &Entry) -> Result<(Bytes, Footer), TierError> {
+        let mut download = self.download(entry);
+        let mut batches = Vec::with_capacity(MAX_RESERVED_BYTES.min(entry.data_bytes) as usize);
+        while let Some(piece) = download.next().await? {
+            batches.extend_from_slice(&piece);
+        }
+        Ok((batches.into(), download.finish().await?))
     }
 
     /// The header of the batch that has `offset`. Only a small part of the object is read, and it is not verified.

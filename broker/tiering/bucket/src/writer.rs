@@ -11,7 +11,7 @@
 //! - So does a write that follows a long pause.
 
 use crate::manifest::{Author, Manifest};
-use crate::names::{self, Folder};
+use crate::names::Folder;
 use crate::{BucketError, TierError, frame};
 use ottla_types::fail_point;
 use std::sync::Arc;
@@ -101,6 +101,7 @@ impl Writer {
                 created => created?,
             }
             if folder.bucket.get(&name, None, 2 * framed.len()).await? == framed {
+                folder.note_manifest(manifest.number);
                 return Ok(Self { folder, manifest: Arc::new(manifest), wrote_ms: now_ms });
             }
             manifest.number += 1;
@@ -110,13 +111,13 @@ impl Writer {
 
     /// True if the bucket has neither the writer's manifest nor a later one. No leader deletes the latest manifest.
     pub async fn is_lost(&self) -> Result<bool, TierError> {
-        let latest = names::highest_number(&*self.folder.bucket, &self.folder.manifests()).await?;
+        let latest = self.folder.latest_number().await?;
         Ok(latest < self.manifest.number)
     }
 
     /// Fails unless the writer's manifest is still the latest.
     pub async fn confirm(&self) -> Result<(), TierError> {
-        let latest = names::highest_number(&*self.folder.bucket, &self.folder.manifests()).await?;
+        let latest = self.folder.latest_number().await?;
         if latest == self.manifest.number { Ok(()) } else { Err(TierError::Fenced) }
     }
 }

@@ -3,6 +3,7 @@
 use super::checkpoints::Age;
 use super::rollback::Sightings;
 use super::{Failure, Tier};
+use futures::future;
 use ottla_bucket::owner::{self, Standing};
 use ottla_bucket::{Bucket, TierError, probe};
 use ottla_controller::TierCommand;
@@ -10,6 +11,7 @@ use ottla_metadata::Image;
 use ottla_metadata::record::BucketClaim;
 use ottla_node::network::LogLimit;
 use ottla_replication::replicas::topic_settings::is_cleanup_paused;
+use ottla_types::backup::PeerRequest;
 use std::sync::Arc;
 use tokio::time::sleep;
 
@@ -78,6 +80,7 @@ impl Tier {
                 tracing::error!(%error, suppressed, "cannot use the bucket; records stay on the disks until it works");
             }
             self.access.lock().failure.record(clock.now_ms(), &checked);
+            self.report_access().await;
             let pause_ms = match (checked, self.rights()) {
                 (Err(_), _) => self.access.lock().failure.pause_ms(clock.now_ms()),
                 (Ok(()), Rights::Unknown) => 0,
@@ -88,6 +91,44 @@ impl Tier {
             while clock.now_ms() < until_ms && self.broker.metadata.image().bucket_claim() == claim.as_ref() {
                 sleep(self.settings.tick()).await;
             }
+        }
+    }
+
+    /// A broker that alone cannot use the bucket hands its leaderships and duties to the others. A failure of this
+    /// step is made up for after the next check.
+    async fn report_access(&self) {
+        let broker = self.broker.config.node_id;
+        let image = self.broker.metadata.image();
+        let has_access = if image.is_locked_out(broker) {
+            if self.has_failed_check() {
+                return;
+            }
+            true
+        } else {
+            let has_failed = self.access.lock().failure.lasting(self.broker.clock.now_ms()).is_some();
+            let matters = image.supports_backups() && image.tiered_topics().next().is_some();
+            if !(has_failed && matters && self.another_has_access(&image).await) {
+                return;
+            }
+            tracing::warn!("other brokers can use the bucket, so this one hands its leaderships to them");
+            false
+        };
+        let _ = self.submit(TierCommand::ReportAccess { broker, has_access }).await;
+    }
+
+    async fn another_has_access(&self, image: &Image) -> bool {
+        let others = image.data_brokers().filter(|it| it.is_active() && it.id != self.broker.config.node_id);
+        let asked: Vec<_> = others.map(|other| self.ask(other.id, PeerRequest::CheckAccess {})).collect();
+        future::join_all(asked).await.iter().any(Result::is_ok)
+    }
+
+    /// Answers [`PeerRequest::CheckAccess`]. The last check may be a minute old.
+    pub(super) async fn show_access(&self) -> Result<(), TierError> {
+        owner::latest(&*self.bucket, self.broker.metadata.image().bucket_root()).await?;
+        if self.has_failed_check() {
+            Err(TierError::unavailable("the bucket has failed its check"))
+        } else {
+            Ok(())
         }
     }
 
@@ -110,9 +151,10 @@ impl Tier {
             // A drill may have credentials that cannot write.
             if !image.awaits_restore(&self.broker.config.static_settings) {
                 self.probe().await?;
+                self.look_for_other_backups().await?;
             }
             let is_needed = image.tiered_topics().next().is_some() || !image.retired_tiers().is_empty();
-            if is_needed && self.is_first_broker() {
+            if is_needed && self.has_current_metadata() {
                 self.submit(TierCommand::Claim { number: 1, is_forced: false }).await?;
             }
             return Ok(Rights::Unknown);

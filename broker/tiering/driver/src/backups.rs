@@ -11,6 +11,7 @@ use ottla_metadata::record::RestoreStage;
 use ottla_node::network::LogLimit;
 use std::hash::{BuildHasher, BuildHasherDefault, DefaultHasher, Hash};
 use std::sync::Arc;
+use tokio::sync::MutexGuard;
 
 /// A restore can vouch for a partition only up to the last report, so even an idle broker writes one this often.
 const PROGRESS_INTERVAL_MS: u64 = 3_600_000;
@@ -19,7 +20,7 @@ const CHECKPOINT_INTERVAL_MS: u64 = 3_600_000;
 
 /// What this broker has written as one owner.
 #[derive(Debug, Default)]
-struct Written {
+pub(super) struct Written {
     owner: u32,
     /// Each is the hash of a backup's content.
     metadata: Option<u64>,
@@ -41,13 +42,12 @@ impl Tier {
     pub(super) async fn keep_backups(self: Arc<Self>) {
         static LIMIT: LogLimit = LogLimit::new();
         let clock = self.broker.clock;
-        let mut written = Written::default();
         let mut due_ms = 0;
         loop {
             tokio::time::sleep(self.settings.tick()).await;
             if self.rights() == Rights::Unknown {
                 // The bucket may have lost the backups.
-                written = Written::default();
+                *self.written.lock().await = Written::default();
             }
             // The backups of a cluster that is half restored would replace those from which it is restored.
             let is_restoring = self.broker.metadata.image().restore_stage() == RestoreStage::Running;
@@ -55,9 +55,7 @@ impl Tier {
             else {
                 continue;
             };
-            if owner != written.owner {
-                written = Written { owner, listed_ms: clock.now_ms(), ..Written::default() };
-            }
+            let mut written = self.written_as(owner).await;
             let results = [
                 self.forget_lost_backups(&mut written).await,
                 self.back_up_metadata(&mut written).await,
@@ -65,6 +63,7 @@ impl Tier {
                 self.back_up_coordinators(owner, &mut written.coordinators).await,
                 self.raise_checkpoint_if_due(&mut written).await,
             ];
+            drop(written);
             let result: Result<(), TierError> = results.into_iter().collect();
             if let Err(error) = &result
                 && let Some(suppressed) = LIMIT.pass()
@@ -80,6 +79,14 @@ impl Tier {
                     failure.pause_ms(clock.now_ms())
                 };
         }
+    }
+
+    pub(super) async fn written_as(&self, owner: u32) -> MutexGuard<'_, Written> {
+        let mut written = self.written.lock().await;
+        if owner != written.owner {
+            *written = Written { owner, listed_ms: self.broker.clock.now_ms(), ..Written::default() };
+        }
+        written
     }
 
     pub(super) async fn delete_outdated(&self, subject: &Subject) -> Result<(), TierError> {
@@ -122,7 +129,7 @@ impl Tier {
         Ok(())
     }
 
-    async fn back_up_metadata(&self, written: &mut Written) -> Result<(), TierError> {
+    pub(super) async fn back_up_metadata(&self, written: &mut Written) -> Result<(), TierError> {
         if !self.is_first_broker() {
             written.metadata = None;
             return Ok(());

@@ -14,8 +14,10 @@ use ottla_controller::restore::{self, COORDINATOR_TOPICS};
 use ottla_records::{AbortedFilter, BuilderOptions, RecordBatchBuilder, split};
 use ottla_replication::replicas::{Partition, Role};
 use ottla_storage::{LogSlice, cache_only, sync_through};
+use ottla_types::backup::Cut;
 use ottla_types::{LeaderEpoch, OFFSETS_TOPIC, Offset, TimestampMs, TopicIdPartition};
 use std::collections::BTreeMap;
+use std::ops::Range;
 use std::sync::Arc;
 
 const READ_BYTES: u64 = 1 << 20;
@@ -24,10 +26,11 @@ const BATCH_BYTES: usize = 256 << 10;
 /// The latest backup of each partition that this broker has led.
 pub(super) type Cursors = BTreeMap<TopicIdPartition, Cursor>;
 
-#[derive(Debug)]
+#[derive(Debug, Clone)]
 pub(super) struct Cursor {
-    leader_epoch: LeaderEpoch,
-    end_offset: Offset,
+    pub leader_epoch: LeaderEpoch,
+    /// The next backup reads the log from here on.
+    pub end_offset: Offset,
     pub name: String,
 }
 
@@ -47,21 +50,31 @@ impl Merged {
         };
     }
 
-    /// Applies the log from `offset` up to the last stable offset, and returns that.
+    /// Applies the log from `offset` up to the end of the `cut`, or else to the last stable offset, and returns that.
     fn read_log(
         &mut self,
         replica: &Partition,
         epoch: LeaderEpoch,
         mut offset: Offset,
+        cut: Option<&Cut>,
     ) -> Result<Offset, TierError> {
+        let end_offset = cut.map_or(Offset::MAX, |cut| cut.end_offset);
         let is_kept = |key: &Bytes| &*replica.topic != OFFSETS_TOPIC || restore::group_of(key).is_some();
         loop {
-            let (slice, mut filter, stable_offset) = cache_only::retry(|| locate(replica, epoch, offset))?;
+            let (slice, mut filter, stable_offset) =
+                cache_only::retry(|| locate(replica, epoch, offset..end_offset))?;
             for batch in split(slice.read().map_err(TierError::unavailable)?.into()) {
                 let batch = batch.and_then(|batch| batch.verify_crc().map(|()| batch));
                 let batch = batch.inspect_err(|_| slice.suspect(None)).map_err(TierError::unavailable)?;
-                if filter.is_aborted(&batch.header) || batch.header.is_control() {
-                    continue;
+                let header = &batch.header;
+                let open = cut.and_then(|cut| cut.open_of(header.producer_id));
+                let open =
+                    open.filter(|open| header.is_transactional() && header.base_offset >= open.first_offset);
+                match (filter.is_aborted(header), open.map(|open| open.commits)) {
+                    // The coordinator has lost the decision that it showed at the moment.
+                    (true, Some(true)) => return Err(TierError::Fenced),
+                    (false, None | Some(true)) if !header.is_control() => {}
+                    _ => continue,
                 }
                 for record in batch
                     .records(ottla_types::limits::DECOMPRESSED_BATCH_BYTES)
@@ -96,13 +109,13 @@ impl Merged {
 fn locate(
     replica: &Partition,
     epoch: LeaderEpoch,
-    offset: Offset,
+    offsets: Range<Offset>,
 ) -> Result<(LogSlice, AbortedFilter, Offset), TierError> {
     let state =
         replica.lock_unless_hung().filter(|state| state.leader_epoch() == epoch).ok_or(TierError::Fenced)?;
     let mut log = state.log().map_err(TierError::unavailable)?;
-    let stable_offset = log.last_stable_offset(state.high_watermark());
-    let offset = offset.max(log.log_start_offset());
+    let stable_offset = log.last_stable_offset(state.high_watermark()).min(offsets.end);
+    let offset = offsets.start.max(log.log_start_offset());
     let slice = log.read(offset, READ_BYTES, true, stable_offset).map_err(TierError::unavailable)?;
     let aborted = log.aborted_transactions(slice.start, slice.next_offset).map_err(TierError::unavailable)?;
     let filter =
@@ -111,7 +124,7 @@ fn locate(
 }
 
 /// The epoch, the last stable offset and the purged offset of a leader that knows what is committed.
-fn position_of(replica: &Partition) -> Option<(LeaderEpoch, Offset, Offset)> {
+pub(super) fn position_of(replica: &Partition) -> Option<(LeaderEpoch, Offset, Offset)> {
     let state = replica.lock_unless_hung()?;
     let high_watermark = state.leader().ok()?.latest_offset().ok()?;
     let mut log = state.log().ok()?;
@@ -119,7 +132,7 @@ fn position_of(replica: &Partition) -> Option<(LeaderEpoch, Offset, Offset)> {
 }
 
 impl Tier {
-    fn coordinator_replicas(&self) -> Vec<Arc<Partition>> {
+    pub(super) fn coordinator_replicas(&self) -> Vec<Arc<Partition>> {
         let topics = COORDINATOR_TOPICS.iter().filter_map(|name| self.broker.replicas.topic(name));
         topics.flat_map(|topic| topic.partitions()).collect()
     }
@@ -133,6 +146,12 @@ impl Tier {
         owner: u32,
         cursors: &mut Cursors,
     ) -> Result<(), TierError> {
+        let image = self.broker.metadata.image();
+        // Each moment has the coordinators' state, and a restore then takes it from there.
+        if image.moments().published > 0 && image.has_backups() {
+            return Ok(());
+        }
+        drop(image);
         let mut result = Ok(());
         for replica in self.coordinator_replicas() {
             match self.back_up_coordinator(owner, &replica, cursors).await {
@@ -160,6 +179,22 @@ impl Tier {
         if stable_offset <= cursor.map_or(0, |cursor| cursor.end_offset) {
             return Ok(());
         }
+        let (backup, end_offset) = self.merge_into(cursor, replica, leader_epoch, None).await?;
+        let subject = self.subject_of(replica);
+        let author = Author { owner, leader_epoch: leader_epoch.0 };
+        let name = subject.store(&*self.bucket, author, end_offset.unsigned_abs(), &backup).await?;
+        cursors.insert(replica.id, Cursor { leader_epoch, end_offset, name });
+        self.delete_outdated(&subject).await
+    }
+
+    /// The backup of `cursor` with the later part of the log, and the offset at which that ends.
+    pub(super) async fn merge_into(
+        &self,
+        cursor: Option<&Cursor>,
+        replica: &Arc<Partition>,
+        leader_epoch: LeaderEpoch,
+        cut: Option<Cut>,
+    ) -> Result<(CoordinatorBackup, Offset), TierError> {
         let mut previous = CoordinatorBackup::default();
         let mut offset = 0;
         if let Some(cursor) = cursor {
@@ -172,19 +207,35 @@ impl Tier {
                 }
             }
         }
-        let read = replica.clone();
-        let (backup, end_offset) = blocking(move || {
+        let replica = replica.clone();
+        blocking(move || {
             let mut merged = Merged::default();
             previous.records.into_iter().for_each(|record| merged.set(record.key, Some(record.value)));
-            let end_offset = merged.read_log(&read, leader_epoch, offset)?;
+            let end_offset = merged.read_log(&replica, leader_epoch, offset, cut.as_ref())?;
             Ok((merged.into_backup(), end_offset))
         })
-        .await?;
-        let subject = self.subject_of(replica);
-        let author = Author { owner, leader_epoch: leader_epoch.0 };
-        let name = subject.store(&*self.bucket, author, end_offset.unsigned_abs(), &backup).await?;
-        cursors.insert(replica.id, Cursor { leader_epoch, end_offset, name });
-        self.delete_outdated(&subject).await
+        .await
+    }
+
+    /// The state of a partition at the moment that has the `objects`, or else its latest backup.
+    pub(super) async fn load_coordinator(
+        &self,
+        root: &str,
+        topic: &str,
+        partition: i32,
+        objects: Option<&[String]>,
+    ) -> Result<CoordinatorBackup, TierError> {
+        let max_bytes = self.settings.backup_bytes;
+        let Some(objects) = objects else {
+            let latest =
+                Subject::coordinator(root, topic, partition).load_latest(&*self.bucket, max_bytes).await?;
+            return Ok(latest.unwrap_or_default());
+        };
+        let subject = Subject::marked_coordinator(root, topic, partition);
+        match objects.iter().find(|name| subject.has(name)) {
+            Some(name) => backup::load(&*self.bucket, name, max_bytes).await,
+            None => Ok(CoordinatorBackup::default()),
+        }
     }
 
     pub(super) fn coordinators_to_restore(&self) -> Vec<Arc<Partition>> {
@@ -211,21 +262,22 @@ impl Tier {
     }
 
     async fn fill_from_backup(&self, replica: &Arc<Partition>) -> Result<(), TierError> {
-        let backup: Option<CoordinatorBackup> =
-            self.subject_of(replica).load_latest(&*self.bucket, self.settings.backup_bytes).await?;
         let image = self.broker.metadata.image();
+        let objects =
+            image.bucket_claim().and_then(|claim| Some(&claim.coordinator_objects.as_ref()?.names[..]));
+        let backup =
+            self.load_coordinator(image.bucket_root(), &replica.topic, replica.id.partition, objects).await?;
         let now = self.broker.clock.wall_ms();
         let filled = replica.clone();
         let leader_epoch = blocking(move || {
-            let records =
-                backup.unwrap_or_default().records.into_iter().filter_map(|KeyValue { key, value }| {
-                    let value = if &*filled.topic == OFFSETS_TOPIC {
-                        restore::restored_group_value(&image, &key, value, now)?
-                    } else {
-                        value
-                    };
-                    Some(KeyValue { key, value })
-                });
+            let records = backup.records.into_iter().filter_map(|KeyValue { key, value }| {
+                let value = if &*filled.topic == OFFSETS_TOPIC {
+                    restore::restored_group_value(&image, &key, value, now)?
+                } else {
+                    value
+                };
+                Some(KeyValue { key, value })
+            });
             replace_log(&filled, records, now)
         })
         .await?;

@@ -55,7 +55,8 @@ impl Tier {
         damage: &TierError,
     ) -> Result<(), TierError> {
         let latest = self.load_manifest(log).await?;
-        if latest.start_offset > manifest.start_offset || latest.author != manifest.author {
+        let is_replaced = manifest.id_at(offset).is_some_and(|id| latest.id_at(offset) != Some(id));
+        if latest.start_offset > manifest.start_offset || latest.author != manifest.author || is_replaced {
             return Err(TierError::Fenced);
         }
         self.report_damage(log, manifest, offset, damage).await

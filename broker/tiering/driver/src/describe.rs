@@ -81,6 +81,7 @@ impl Tier {
             remote_bytes: is_known.then_some(remote_bytes.unwrap_or(0)),
             pending_bytes: is_known.then(|| local.estimated_bytes_from(tiered_end)),
             complete_until: status.backlog.complete_until.filter(|_| is_known),
+            is_copy: !self.broker.metadata.image().is_tiered(&replica.topic),
         })
     }
 }

@@ -1,16 +1,19 @@
-//! Tiered storage at one broker (see `docs/decisions/0072-tiered-storage.md`). It exists only with an `ottla.tier.url`.
+//! Tiered storage and the backup at one broker (see decisions 0072 and 0074). It exists only with an `ottla.tier.url`.
 //!
 //! No request to the bucket is made under a replica's lock, or on a thread that waits for disks. Each result is
 //! applied only if the replica still has the [`Stamp`] with which the work began.
 
 mod access;
+mod backup;
 mod backups;
 mod cache;
 mod checkpoints;
 mod confirmation;
 mod coordinators;
 mod damage;
+mod deleted;
 mod describe;
+mod fill;
 mod fork;
 mod leader;
 mod log_start;
@@ -24,6 +27,7 @@ mod reader;
 mod remote_log;
 mod report;
 mod restore;
+mod restore_extent;
 mod restore_plan;
 mod resume;
 mod roll_call;
@@ -31,8 +35,12 @@ mod rollback;
 mod supervisor;
 mod takeover;
 mod turn_off;
+mod unreadable;
 mod upload;
+mod visit;
 mod volumes;
+
+pub use backup::{Committing, WriteGate};
 
 use access::Access;
 use cache::Cache;
@@ -42,6 +50,7 @@ use ottla_bucket::names::Folder;
 use ottla_bucket::{Bucket, TierError};
 use ottla_client::{Admin, Client, ClientError, ClientOptions};
 use ottla_controller::{Reply, Request, TierCommand};
+use ottla_metadata::Image;
 use ottla_node::config::BrokerConfig;
 use ottla_node::metadata::Metadata;
 use ottla_node::process::clock::Clock;
@@ -53,7 +62,7 @@ use ottla_replication::replicas::remote::Stamp;
 use ottla_replication::replicas::{Partition, Replicas};
 use ottla_runtime::pooled;
 use ottla_storage::{Disk, Log, LogDirs};
-use ottla_types::{TopicIdPartition, broker_key};
+use ottla_types::{BrokerId, TopicIdPartition, broker_key};
 use parking_lot::Mutex;
 use remote_log::RemoteLog;
 use std::collections::BTreeMap;
@@ -164,6 +173,10 @@ pub struct Tier {
     lookups: Semaphore,
     waiting_reads: Arc<Semaphore>,
     seconds_until_full: Mutex<Option<u64>>,
+    /// The bytes that a leader has downloaded, and has yet to append to its log.
+    fill_memory: Semaphore,
+    backup: backup::State,
+    written: tokio::sync::Mutex<backups::Written>,
     backup_failure: Mutex<Failure>,
     purge_failure: Mutex<Failure>,
     restore: Mutex<Option<restore::Job>>,
@@ -171,8 +184,9 @@ pub struct Tier {
 
 impl Tier {
     pub fn new(broker: Dependencies, bucket: Arc<dyn Bucket>) -> Arc<Self> {
+        let settings = Settings::of(&broker.config);
         Arc::new(Self {
-            settings: Settings::of(&broker.config),
+            settings,
             bucket: Arc::new(MeteredBucket::new(bucket)),
             access: Mutex::default(),
             cache: Cache::new(broker.disk.clone(), broker.clock, broker.config.memory.limit_bytes()),
@@ -186,6 +200,9 @@ impl Tier {
             lookups: Semaphore::new(16),
             waiting_reads: Arc::new(Semaphore::new(reader::MAX_WAITING_READS)),
             seconds_until_full: Mutex::default(),
+            fill_memory: Semaphore::new(UPLOADS * settings.object_bytes as usize),
+            backup: backup::State::default(),
+            written: tokio::sync::Mutex::default(),
             backup_failure: Mutex::default(),
             purge_failure: Mutex::default(),
             restore: Mutex::default(),
@@ -198,6 +215,8 @@ impl Tier {
         tasks.spawn(pooled(self.clone().answer_roll_calls()));
         tasks.spawn(pooled(self.clone().supervise()));
         tasks.spawn(pooled(self.clone().keep_backups()));
+        tasks.spawn(pooled(self.clone().take_moments()));
+        tasks.spawn(pooled(self.clone().follow_moments()));
         tasks.spawn(pooled(self.clone().purge_retired()));
         tasks.spawn(pooled(self.clone().settle_moved_logs()));
     }
@@ -211,12 +230,22 @@ impl Tier {
             return log.clone();
         }
         let image = self.broker.metadata.image();
-        let folder = Folder::new(self.bucket.clone(), image.bucket_root(), replica.id, stamp.tier_id);
+        let folder = match logs.get(&replica.id).filter(|earlier| earlier.stamp.tier_id == stamp.tier_id) {
+            // It remembers the number of the latest manifest.
+            Some(earlier) => earlier.folder.clone(),
+            None => self.folder(&image, replica.id, stamp.tier_id),
+        };
         let first_claim = image.bucket_claim().map_or(0, |claim| claim.number);
         let serial = self.next_serial.fetch_add(1, Relaxed);
         let log = Arc::new(RemoteLog::new(replica.clone(), stamp, serial, folder, first_claim));
         logs.insert(replica.id, log.clone());
         log
+    }
+
+    fn folder(&self, image: &Image, id: TopicIdPartition, tier_id: u64) -> Folder {
+        let tier = image.latest_tier(id.topic_id).filter(|tier| tier.tier_id == tier_id);
+        let topic_id = tier.map_or(id.topic_id, |tier| tier.folder().0);
+        Folder::new(self.bucket.clone(), image.bucket_root(), TopicIdPartition { topic_id, ..id }, tier_id)
     }
 
     /// Returns `None` unless the replica's log takes part in the present tiering of its topic.
@@ -253,11 +282,18 @@ impl Tier {
             && !registration.is_stale(&self.broker.metadata.image())
     }
 
-    /// The active broker with the lowest id does the work that concerns the whole cluster. Two at a time do no harm.
-    fn is_first_broker(&self) -> bool {
+    /// The active broker with the lowest id that is not locked out of the bucket does the work that concerns the whole
+    /// cluster. Two at a time do no harm.
+    fn first_broker(&self) -> Option<BrokerId> {
         let image = self.broker.metadata.image();
-        let first = image.data_brokers().find(|broker| broker.is_active());
-        first.is_some_and(|broker| broker.id == self.broker.config.node_id) && self.has_current_metadata()
+        image
+            .data_brokers()
+            .find(|broker| broker.is_active() && !image.is_locked_out(broker.id))
+            .map(|broker| broker.id)
+    }
+
+    fn is_first_broker(&self) -> bool {
+        self.first_broker() == Some(self.broker.config.node_id) && self.has_current_metadata()
     }
 
     /// Connects to the brokers with this broker's own login.

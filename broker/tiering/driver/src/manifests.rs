@@ -2,8 +2,9 @@
 
 use futures::stream::BoxStream;
 use futures::{StreamExt, TryStreamExt, stream};
-use ottla_bucket::manifest::{Manifest, PageCache, Pages};
+use ottla_bucket::manifest::{Entry, Manifest, PageCache, Pages};
 use ottla_bucket::names::{self, Folder};
+use ottla_bucket::object::Footer;
 use ottla_bucket::{Bucket, TierError, collect, damage};
 use ottla_metadata::Image;
 use ottla_types::{TopicId, TopicIdPartition};
@@ -11,8 +12,17 @@ use std::collections::BTreeSet;
 use std::sync::Arc;
 
 pub(super) const CONCURRENT_REQUESTS: usize = 32;
-const INSPECTIONS: usize = 3;
+const INSPECTIONS: usize = 5;
+const READ_ATTEMPTS: usize = 3;
 const LOST_MANIFESTS: &str = "the manifests are missing";
+
+/// Which objects are read, besides being listed.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(super) enum Depth {
+    /// A lifecycle rule archives that one first.
+    Oldest,
+    All,
+}
 
 pub(super) struct StoredPartition {
     pub id: TopicIdPartition,
@@ -28,6 +38,7 @@ struct TieredTopic {
     root: String,
     name: String,
     id: TopicId,
+    folder_topic_id: TopicId,
     tier_id: u64,
     known_partitions: i32,
 }
@@ -35,17 +46,19 @@ struct TieredTopic {
 impl TieredTopic {
     /// Includes the partitions that were added after the metadata was backed up.
     async fn partitions(self) -> Result<Vec<(Self, i32)>, TierError> {
-        let folders = self.bucket.folders(&names::topic_folder(&self.root, self.id, self.tier_id)).await?;
+        let folders =
+            self.bucket.folders(&names::topic_folder(&self.root, self.folder_topic_id, self.tier_id)).await?;
         let indexes = folders.iter().filter_map(|folder| folder.rsplit('/').next()?.parse::<u16>().ok());
         let count = indexes.map(|index| i32::from(index) + 1).fold(self.known_partitions, i32::max);
         Ok((0..count).map(|partition| (self.clone(), partition)).collect())
     }
 
-    async fn load(self, partition: i32) -> Result<StoredPartition, TierError> {
+    async fn load(self, partition: i32, depth: Depth) -> Result<StoredPartition, TierError> {
         let id = TopicIdPartition { topic_id: self.id, partition };
-        let folder = Folder::new(self.bucket, &self.root, id, self.tier_id);
+        let in_folder = TopicIdPartition { topic_id: self.folder_topic_id, partition };
+        let folder = Folder::new(self.bucket, &self.root, in_folder, self.tier_id);
         let name = |defect: String| format!("{}-{partition}: {defect}", self.name);
-        match inspect(&folder).await {
+        match inspect(&folder, depth).await {
             Ok((manifest, damage)) => {
                 Ok(StoredPartition { id, tier_id: self.tier_id, manifest, damage: damage.map(name) })
             }
@@ -56,7 +69,7 @@ impl TieredTopic {
 }
 
 /// The latest manifest, and a description of the first of its objects that is missing or known to be damaged.
-async fn inspect(folder: &Folder) -> Result<(Manifest, Option<String>), TierError> {
+async fn inspect(folder: &Folder, depth: Depth) -> Result<(Manifest, Option<String>), TierError> {
     let cache = PageCache::default();
     let mut manifest = Manifest::load(folder).await?;
     match manifest.check_none_lost(folder).await {
@@ -66,14 +79,15 @@ async fn inspect(folder: &Folder) -> Result<(Manifest, Option<String>), TierErro
         checked => checked?,
     }
     let mut attempts = 1;
+    let mut read = BTreeSet::new();
     loop {
-        let defect = match check_objects(&manifest, Pages { folder, cache: &cache }).await {
+        let defect = match check_objects(&manifest, Pages { folder, cache: &cache }, depth, &mut read).await {
             Err(TierError::Damaged(defect)) => defect,
             checked => return checked.map(|()| (manifest, None)),
         };
-        // The retention of a source that is still running may have deleted the object.
+        // A source that is still running may have deleted or replaced the object.
         let latest = Manifest::load(folder).await?;
-        if latest.start_offset == manifest.start_offset || attempts == INSPECTIONS {
+        if latest.entries.starts_with(&manifest.entries) || attempts == INSPECTIONS {
             return Ok((manifest, Some(defect)));
         }
         manifest = latest;
@@ -81,9 +95,42 @@ async fn inspect(folder: &Folder) -> Result<(Manifest, Option<String>), TierErro
     }
 }
 
-async fn check_objects(manifest: &Manifest, pages: Pages<'_>) -> Result<(), TierError> {
+/// `read` has the ids of the objects that an earlier call has verified.
+async fn check_objects(
+    manifest: &Manifest,
+    pages: Pages<'_>,
+    depth: Depth,
+    read: &mut BTreeSet<u64>,
+) -> Result<(), TierError> {
     collect::check_presence(manifest, pages).await?;
-    damage::check_recorded_damage(manifest, pages).await
+    damage::check_recorded_damage(manifest, pages).await?;
+    let mut offset = manifest.start_offset;
+    while let Some(object) = pages.object_at(manifest, offset).await? {
+        if depth == Depth::Oldest {
+            return retried(&object, || pages.folder.footer(&object)).await;
+        }
+        if !read.contains(&object.id) {
+            retried(&object, || pages.folder.download(&object).finish()).await?;
+            read.insert(object.id);
+        }
+        offset = object.end_offset;
+    }
+    Ok(())
+}
+
+/// The bucket has just listed the object, so a read that keeps failing shows that it cannot be restored.
+async fn retried<F: Future<Output = Result<Footer, TierError>>>(
+    object: &Entry,
+    read: impl Fn() -> F,
+) -> Result<(), TierError> {
+    let mut attempts = 1;
+    loop {
+        match read().await {
+            Err(TierError::Unavailable(_)) if attempts < READ_ATTEMPTS => attempts += 1,
+            Err(TierError::Unavailable(cause)) => return Err(object.explain(TierError::Damaged(cause))),
+            result => return result.map(drop),
+        }
+    }
 }
 
 /// The partitions of each topic come in order.
@@ -91,9 +138,13 @@ pub(super) fn load_manifests(
     bucket: Arc<dyn Bucket>,
     root: &str,
     image: &Image,
+    depth: Depth,
 ) -> BoxStream<'static, Result<StoredPartition, TierError>> {
     let partitions = list_partitions(bucket, root, image);
-    partitions.map_ok(|(topic, partition)| topic.load(partition)).try_buffered(CONCURRENT_REQUESTS).boxed()
+    partitions
+        .map_ok(move |(topic, partition)| topic.load(partition, depth))
+        .try_buffered(CONCURRENT_REQUESTS)
+        .boxed()
 }
 
 /// The name of a partition that one of the image's topics has only in the bucket.
@@ -111,7 +162,7 @@ pub(super) async fn unknown_partition(
     Ok(None)
 }
 
-/// The folders with objects that belong to none of the image's tiered topics.
+/// The folders with objects that belong to none of the image's topics, not even to one that can be undeleted.
 pub(super) async fn untiered_folders(
     bucket: &dyn Bucket,
     root: &str,
@@ -119,7 +170,10 @@ pub(super) async fn untiered_folders(
 ) -> Result<BTreeSet<String>, TierError> {
     let mut folders: BTreeSet<String> =
         bucket.folders(&names::topics_folder(root)).await?.into_iter().collect();
-    for (topic, tier_id) in image.tiered_topics().filter_map(|topic| Some((topic, image.tier_id(topic)?))) {
+    let present = image.tiered_topics().filter_map(|topic| image.folder_of(topic));
+    for (topic, tier_id) in
+        present.chain(image.deleted_tiers().map(|(_, tier, _)| tier)).map(|tier| tier.folder())
+    {
         folders.remove(&names::topic_folder(root, topic, tier_id));
     }
     let mut untiered = BTreeSet::new();
@@ -139,12 +193,15 @@ fn list_partitions(
 ) -> BoxStream<'static, Result<(TieredTopic, i32), TierError>> {
     let mut topics = Vec::new();
     for topic in image.topics().values() {
-        let Some(tier_id) = image.tier_id(topic.id) else { continue };
+        let Some((folder_topic_id, tier_id)) = image.folder_of(topic.id).map(|tier| tier.folder()) else {
+            continue;
+        };
         topics.push(TieredTopic {
             bucket: bucket.clone(),
             root: root.to_owned(),
             name: topic.name.to_string(),
             id: topic.id,
+            folder_topic_id,
             tier_id,
             known_partitions: topic.partitions.len() as i32,
         });

@@ -100,6 +100,11 @@ impl Bucket for MeteredBucket {
         self.inner.list(folder).map(move |name| counters.count(name, |_| 0)).boxed()
     }
 
+    fn list_after(&self, folder: &str, after: &str) -> Pieces<String> {
+        let counters = self.lists.begin();
+        self.inner.list_after(folder, after).map(move |name| counters.count(name, |_| 0)).boxed()
+    }
+
     async fn folders(&self, parent: &str) -> Result<Vec<String>, BucketError> {
         self.lists.begin().count(self.inner.folders(parent).await, |_| 0)
     }

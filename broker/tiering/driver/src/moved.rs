@@ -8,7 +8,6 @@ use ottla_bucket::TierError;
 use ottla_bucket::confirmation::{self, Fate};
 use ottla_bucket::history::History;
 use ottla_bucket::manifest::Manifest;
-use ottla_bucket::names::Folder;
 use ottla_client::Admin;
 use ottla_metadata::Image;
 use ottla_node::network::LogLimit;
@@ -124,7 +123,7 @@ impl Tier {
         let Some(tier_id) = image.tier_id(id.topic_id).filter(|_| self.has_passed_check()) else {
             return Ok(Verdict::Wait);
         };
-        let folder = Folder::new(self.bucket.clone(), image.bucket_root(), id, tier_id);
+        let folder = self.folder(&image, id, tier_id);
         drop(image);
         let (dirs, moved) = (self.broker.dirs.clone(), log.clone());
         let end_offset = blocking(move || dirs.end_of_moved(&moved).map_err(TierError::unavailable)).await?;

@@ -31,8 +31,20 @@ impl Tier {
         let matching_end = self.matching_end(log, &manifest, &local).await?;
         let foreign = reconcile::foreign_offsets(&manifest, &local, matching_end);
         let is_same_owner = owner == Some(manifest.author.owner);
-        let start_offset =
+        let cut = self.cut_of(log, &manifest);
+        let mut start_offset =
             reconcile::fit(&mut manifest, &local, matching_end, is_same_owner, self.pages(log)).await?;
+        if self.is_copy(log) {
+            // The bucket keeps deleted records for a while.
+            start_offset = start_offset.max(local.local_start_offset);
+        }
+        if let Some(cut) = cut {
+            // The later footers have outcomes that the restore has overruled, so those records are uploaded again.
+            let end_offset = cut.stable_offset().max(local.local_start_offset).max(manifest.start_offset);
+            manifest.truncate_to(end_offset, self.pages(log)).await?;
+            // The collection is then due, and deletes the objects outside of the moment.
+            manifest.collected_at = 0;
+        }
         attach(log.clone(), &manifest, local.clone(), start_offset).await?;
         raise_log_start(log, start_offset).await?;
         let is_forced = self.is_forced_over(log, &manifest, owner);

@@ -3,6 +3,7 @@
 use super::Tier;
 use ottla_bucket::{TierError, collect, names};
 use ottla_controller::TierCommand;
+use ottla_metadata::record::RestoreStage;
 use ottla_types::TopicId;
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -21,8 +22,37 @@ impl Tier {
         loop {
             let pause_ms = self.purge_failure.lock().pause_ms(clock.now_ms());
             tokio::time::sleep(self.settings.tick() + Duration::from_millis(pause_ms)).await;
-            let purged = self.purge(&mut emptied).await;
+            let purged = self.expire_deleted().await.and(self.purge(&mut emptied).await);
             self.purge_failure.lock().record(clock.now_ms(), &purged);
+        }
+    }
+
+    /// Returns the number of the owner, if this broker may empty folders.
+    pub(super) fn check_purger(&self) -> Result<u32, TierError> {
+        let is_restoring = self.broker.metadata.image().restore_stage() == RestoreStage::Running;
+        let obstacle = match self.rights().owner() {
+            None => "the cluster does not own its bucket, or cannot use it",
+            Some(_) if !self.is_first_broker() => "this broker has handed the bucket's upkeep to another one",
+            Some(_) if self.is_cleanup_paused() || is_restoring => "ottla.cleanup.paused is set",
+            Some(owner) => return Ok(owner),
+        };
+        Err(TierError::unavailable(format!("nothing can be erased, because {obstacle}")))
+    }
+
+    /// Returns whether the retired folder had objects. The backup first forgets it, or a restore would miss them.
+    pub(super) async fn empty_folder(&self, (topic_id, tier_id): (TopicId, u64)) -> Result<bool, TierError> {
+        let folder = names::topic_folder(self.broker.metadata.image().bucket_root(), topic_id, tier_id);
+        let mut had_objects = false;
+        loop {
+            let names = collect::some_names(&*self.bucket, &folder).await?;
+            if names.is_empty() {
+                return Ok(had_objects);
+            }
+            let owner = self.check_purger()?;
+            if !std::mem::replace(&mut had_objects, true) {
+                self.back_up_metadata(&mut *self.written_as(owner).await).await?;
+            }
+            self.delete_as_owner(names).await?;
         }
     }
 
@@ -35,17 +65,11 @@ impl Tier {
             if emptied.get(&tier).is_some_and(|at_ms| clock.now_ms() < at_ms + wait_ms) {
                 continue;
             }
-            let folder = names::topic_folder(self.broker.metadata.image().bucket_root(), topic_id, tier_id);
-            loop {
-                if self.rights().owner().is_none() || !self.is_first_broker() || self.is_cleanup_paused() {
-                    return Ok(());
-                }
-                let names = collect::some_names(&*self.bucket, &folder).await?;
-                if names.is_empty() {
-                    break;
-                }
+            if self.check_purger().is_err() {
+                return Ok(());
+            }
+            if self.empty_folder(tier).await? {
                 emptied.remove(&tier);
-                self.delete_as_owner(names).await?;
             }
             let has_stayed_empty = emptied.insert(tier, clock.now_ms()).is_some();
             // A broker that is cut off or paused may still believe that it leads.

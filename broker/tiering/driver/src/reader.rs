@@ -162,6 +162,7 @@ impl Tier {
             Ok(()) | Err(TierError::Fenced) => ReadStage::Loaded,
             Err(error) => {
                 log.warn(&error);
+                self.note_refusal(log, offset, error);
                 tokio::time::sleep(FAILURE_PAUSE).await;
                 ReadStage::Failed
             }

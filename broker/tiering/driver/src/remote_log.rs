@@ -76,6 +76,18 @@ pub(super) struct Status {
     /// The log end offset at which the partition became under-replicated, or has stopped below its minimum ISR.
     pub shrank_at: Option<Offset>,
     pub backlog: Backlog,
+    /// The records from this offset on stay in the bucket, because a restore would return them.
+    pub protected_offset: Option<Offset>,
+    /// The backup's pace has given the leader a turn to upload its last records, or else to merge objects.
+    pub has_turn: bool,
+    /// The log has no batch between the end of the manifest and this offset.
+    pub exhausted_offset: Offset,
+    /// The leader reads its whole log, which compaction must leave alone meanwhile.
+    pub is_rewriting: bool,
+    /// The leader has emptied its log to download it.
+    pub is_filling: bool,
+    /// An offset whose object the bucket keeps refusing to return.
+    pub refused: Option<(Offset, Failure)>,
     /// The latest lookups of a time by offset.
     pub times: Vec<TimestampOffset>,
 }

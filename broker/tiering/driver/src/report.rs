@@ -16,6 +16,7 @@ impl Tier {
             true => (replica.to_string(), cause),
             false => ("a hidden partition".to_owned(), "see the broker's log".to_owned()),
         });
+        report.backup = self.backup_report(&is_visible);
         report.more_blocked = report.blocked.len().saturating_sub(MAX_NAMED);
         report.blocked.truncate(MAX_NAMED);
         report.more_damaged = report.damaged.len().saturating_sub(MAX_NAMED);
@@ -56,6 +57,10 @@ impl Tier {
                 .or_else(|| status.confirmation.failure.lasting(now_ms).filter(|_| damage.is_none()))
                 .map(ToString::to_string)
                 .or_else(|| status.late_transaction.clone());
+            let refusal = status.refused.as_ref().and_then(|(_, failure)| failure.lasting(now_ms));
+            if report.unreadable.is_none() && report.bucket_error.is_none() {
+                report.unreadable = refusal.map(|cause| name(&log.replica, cause.to_string()));
+            }
             drop(status);
             report.damaged.extend(damage.map(|damage| name(&log.replica, damage)));
             report.blocked.extend(cause.map(|cause| name(&log.replica, cause)));
@@ -69,7 +74,17 @@ impl Tier {
         let report = self.whole_report(|_, _| Default::default());
         let now = self.broker.clock.wall_ms();
         let oldest = self.all_logs().iter().filter_map(|log| log.status.lock().backlog.waiting_since()).min();
-        let gauges: [(&str, &str, Option<u64>); 8] = [
+        let gauges: [(&str, &str, Option<u64>); 10] = [
+            (
+                "ottla_backup_age_seconds",
+                "Age of the moment to which a restore would return.",
+                self.moment_age_ms().map(|age_ms| age_ms / 1_000),
+            ),
+            (
+                "ottla_tier_history_unreadable",
+                "1 while the bucket passes its check, but keeps refusing to return old records.",
+                Some(report.unreadable.is_some().into()),
+            ),
             (
                 "ottla_tier_bucket_failing",
                 "1 while the broker cannot use the bucket.",

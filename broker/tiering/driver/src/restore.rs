@@ -41,7 +41,7 @@ impl Tier {
                     .is_some_and(|(at, _)| job.request != request || at.elapsed() > RESULT_LIFETIME)
             });
             if current.is_none()
-                && request.mode != RestoreMode::Preview
+                && request.mode.changes_cluster()
                 && image.restore_stage() == RestoreStage::Finished
             {
                 let source = image.bucket_root().to_owned();
@@ -73,16 +73,20 @@ impl Tier {
     }
 
     async fn run_restore(&self, request: Restore) -> Result<RestoreState, TierError> {
-        let root = self.find_root(request.source).await?;
+        let is_new = self.broker.metadata.image().restore_stage() == RestoreStage::Never;
+        if request.if_needed && is_new && self.starts_empty(&request).await? {
+            return Ok(RestoreState::NotNeeded {});
+        }
+        let root = self.find_root(&request).await?;
         let fits = restore::check_target(&self.broker.metadata.image(), &root);
-        if request.mode == RestoreMode::Preview {
-            let mut plan = self.plan_restore(&root).await?.plan;
-            plan.warnings.extend(fits.err());
+        if !request.mode.changes_cluster() {
+            let mut plan = self.plan_restore(&root, &request).await?.plan;
+            plan.warnings.extend(fits.err().filter(|_| request.mode == RestoreMode::Preview));
             return Ok(RestoreState::Finished(plan));
         }
         fits.map_err(TierError::Unavailable)?;
         let PlannedRestore { plan, commands, setback, brokers, answers_roll_calls } =
-            self.plan_restore(&root).await?;
+            self.plan_restore(&root, &request).await?;
         // An owner would reuse the numbers of the lost manifests, and take their objects for garbage.
         if let Some(setback) = setback.filter(|_| request.mode == RestoreMode::TakeOver) {
             return Err(TierError::Unavailable(format!(
@@ -118,6 +122,19 @@ impl Tier {
         self.submit(TierCommand::FinishRestore).await?;
         tracing::info!(source = root, "the cluster is restored");
         Ok(RestoreState::Finished(plan))
+    }
+
+    /// True if the cluster is in use, or has now begun without a restore because there is nothing to restore.
+    async fn starts_empty(&self, request: &Restore) -> Result<bool, TierError> {
+        if !self.broker.metadata.image().is_unused() {
+            return Ok(true);
+        }
+        if request.source.is_some() || !self.find_roots().await?.is_empty() {
+            return Ok(false);
+        }
+        tracing::info!("the bucket has no backup, so the cluster starts empty");
+        // A cluster with a claim no longer waits for a restore.
+        self.submit(TierCommand::Claim { number: 1, is_forced: false }).await.map(|()| true)
     }
 
     async fn await_coordinators(&self) -> Result<(), TierError> {

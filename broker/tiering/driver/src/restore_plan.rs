@@ -1,23 +1,23 @@
 //! Reads from the bucket what a restore would bring back. This changes nothing.
 
-use super::manifests::{StoredPartition, load_manifests, untiered_folders};
+use super::manifests::{CONCURRENT_REQUESTS, Depth, load_manifests, untiered_folders};
+use super::restore_extent::Found;
 use super::{Tier, blocking};
-use futures::{StreamExt, TryStreamExt, stream};
-use ottla_bucket::backup::{CoordinatorBackup, MetadataBackup, PartitionProgress, Progress, Subject};
-use ottla_bucket::manifest::Manifest;
+use futures::{StreamExt, TryStreamExt, future, stream};
+use ottla_backup::moment::Moment;
+use ottla_bucket::backup::{MetadataBackup, PartitionProgress, Progress, Subject};
 use ottla_bucket::{Bucket, TierError, names};
 use ottla_controller::TierCommand;
-use ottla_controller::restore::{self, COORDINATOR_TOPICS, KeptRetention, Steps, Uploads};
+use ottla_controller::restore::{self, COORDINATOR_TOPICS, KeptRetention, Steps};
 use ottla_metadata::Image;
 use ottla_metadata::diagnostics::Examples;
 use ottla_metadata::record::RestoreStage;
-use ottla_types::tier::{RestorePlan, RestoredTopic, is_name};
-use ottla_types::{BrokerId, LeaderEpoch, OFFSETS_TOPIC, TopicId, TopicIdPartition, Uuid, is_internal_topic};
+use ottla_types::tier::{Restore, RestoreMode, RestorePlan, RestoredTopic, is_name};
+use ottla_types::{BrokerId, OFFSETS_TOPIC, TopicId, TopicIdPartition, Uuid, is_internal_topic};
 use std::collections::{BTreeMap, BTreeSet};
 
 const CONCURRENT_BACKUPS: usize = 4;
-/// A bucket with more folders is not searched for clusters.
-const MAX_ROOTS: usize = 100;
+const MAX_ROOTS: usize = 20;
 
 type Reports = BTreeMap<TopicIdPartition, PartitionProgress>;
 
@@ -32,37 +32,46 @@ pub(super) struct PlannedRestore {
 }
 
 impl Tier {
-    pub(super) async fn find_root(&self, source: Option<String>) -> Result<String, TierError> {
+    pub(super) async fn find_root(&self, request: &Restore) -> Result<String, TierError> {
         let image = self.broker.metadata.image();
-        match source {
-            Some(root) if is_name(&root) => return Ok(root),
+        let checks_itself = request.mode == RestoreMode::Verify && image.bucket_claim().is_some();
+        match &request.source {
+            Some(root) if is_name(root) => return Ok(root.clone()),
             Some(_) => return Err(TierError::unavailable("the source must be the id of a cluster")),
-            None if image.restore_stage() != RestoreStage::Never => {
+            None if checks_itself || image.restore_stage() != RestoreStage::Never => {
                 return Ok(image.bucket_root().to_owned());
             }
             None => {}
         }
-        let folders = self.bucket.folders("").await?;
-        if folders.len() > MAX_ROOTS {
-            return Err(TierError::unavailable("the bucket has too many folders to search; name the source"));
-        }
-        let mut roots = Vec::new();
-        for folder in folders {
-            if Subject::metadata(&folder).latest(&*self.bucket).await?.is_some() {
-                roots.push(folder);
-            }
-        }
-        match roots.as_slice() {
+        match self.find_roots().await?.as_slice() {
             [only] => Ok(only.clone()),
             [] => Err(TierError::unavailable("the bucket has no backup of a cluster; check ottla.tier.url")),
-            _ => Err(TierError::Unavailable(format!(
+            several => Err(TierError::Unavailable(format!(
                 "the bucket has several clusters, so name the source: {}",
-                roots.join(", ")
+                several.join(", ")
             ))),
         }
     }
 
-    pub(super) async fn plan_restore(&self, root: &str) -> Result<PlannedRestore, TierError> {
+    /// The first clusters that have a backup in the bucket.
+    pub(super) async fn find_roots(&self) -> Result<Vec<String>, TierError> {
+        let has_backup = async |folder: String| {
+            let latest = Subject::metadata(&folder).latest(&*self.bucket).await?;
+            Ok::<_, TierError>(latest.map(|_| folder))
+        };
+        let searches: Vec<_> = self.bucket.folders("").await?.into_iter().map(has_backup).collect();
+        let found = stream::iter(searches).buffered(CONCURRENT_REQUESTS);
+        found.try_filter_map(future::ok).take(MAX_ROOTS).try_collect().await
+    }
+
+    pub(super) async fn plan_restore(
+        &self,
+        root: &str,
+        request: &Restore,
+    ) -> Result<PlannedRestore, TierError> {
+        // A moment is stored after the metadata that it needs, and after its records.
+        let moment: Option<Moment> =
+            Subject::moments(root).load_latest(&*self.bucket, self.settings.backup_bytes).await?;
         let stored =
             Subject::metadata(root).load_latest(&*self.bucket, 2 * self.settings.backup_bytes).await?;
         let stored: MetadataBackup = stored.ok_or_else(|| {
@@ -81,32 +90,18 @@ impl Tier {
         let target = self.broker.metadata.image();
         let file = &self.broker.config.static_settings;
         let retention = KeptRetention::new(&backup, &stored.default_retention, &target, file);
-        let mut topics = describe_topics(&backup, &retention);
-        let mut uploads = Uploads { end_offsets: BTreeMap::new(), latest_epoch: LeaderEpoch(0) };
-        let mut damaged = Vec::new();
-        let mut set_back = Vec::new();
-        let mut manifests = load_manifests(self.bucket.clone(), root, &backup);
-        while let Some(StoredPartition { id, tier_id, manifest, damage }) = manifests.try_next().await? {
-            uploads.latest_epoch = uploads.latest_epoch.max(LeaderEpoch(manifest.author.leader_epoch));
-            uploads.end_offsets.entry(id.topic_id).or_default().push(manifest.end_offset);
-            let topic = topics.entry(id.topic_id).or_default();
-            let report = reports.get(&id);
-            let is_behind = report.is_some_and(|report| report.shows_lost_manifest(tier_id, &manifest));
-            // A partition with objects but no manifest does not continue at all.
-            let waits = manifest.number == 0 && damage.is_some();
-            if is_behind && !waits {
-                set_back.push(format!("{}-{}", topic.name, id.partition));
-            }
-            // The source reports only what it has uploaded, and not what the bucket has kept.
-            let has_lost_folder = is_behind && manifest.number == 0;
-            add_partition(
-                topic,
-                id.partition,
-                &manifest,
-                report.filter(|_| damage.is_none() && !has_lost_folder),
-            );
-            damaged.extend(damage);
+        let moment = moment.filter(|_| backup.has_backups());
+        let mut found = Found::new(describe_topics(&backup, &retention), moment.as_ref());
+        let depth = if request.mode == RestoreMode::Verify { Depth::All } else { Depth::Oldest };
+        let mut manifests = load_manifests(self.bucket.clone(), root, &backup, depth);
+        while let Some(partition) = manifests.try_next().await? {
+            let topic_id = partition.id.topic_id;
+            let since = backup.folder_of(topic_id).and_then(|tier| tier.backed_up_since);
+            let moment = moment.as_ref().filter(|moment| !request.latest && moment.covers(topic_id, since));
+            found.add(reports.get(&partition.id), moment, partition);
         }
+        let Found { topics, uploads, damaged, set_back, incomplete } = found;
+        let groups = self.count_groups(root, &backup, uploads.coordinator_objects.as_deref()).await?;
 
         let now = self.broker.clock.wall_ms();
         let steps =
@@ -114,22 +109,35 @@ impl Tier {
         let mut plan = RestorePlan {
             source: root.to_owned(),
             metadata_time: stored.taken_at,
+            moment: moment.filter(|_| !request.latest).map(|moment| moment.time),
+            damaged_partitions: damaged.len() + set_back.len() + incomplete.len(),
             topics: topics.into_values().collect(),
             acls: backup.acls().len(),
-            groups: self.count_groups(root, &backup).await?,
+            groups,
             warnings: [stored.omissions, steps.warnings].concat(),
         };
         plan.topics.sort_by(|a, b| a.name.cmp(&b.name));
-        if !damaged.is_empty() {
-            let examples: Examples = damaged.into_iter().collect();
-            plan.warnings.push(format!("The bucket has lost records: {examples}."));
-        }
-        let setback = (!set_back.is_empty()).then(|| {
-            let examples: Examples = set_back.into_iter().collect();
-            format!(
-                "The bucket has lost the latest manifests of {examples}. Put them back before the restore."
-            )
-        });
+        let without_records =
+            plan.topics.iter().filter(|topic| !topic.is_tiered).map(|topic| topic.name.clone());
+        let warnings = [
+            warning(
+                without_records.collect(),
+                "These topics were not backed up, and return without records: ",
+                ".",
+            ),
+            warning(damaged, "The bucket has lost records: ", "."),
+            warning(
+                incomplete,
+                "These partitions cannot return to the moment, whose records were replaced: ",
+                ".",
+            ),
+        ];
+        plan.warnings.extend(warnings.into_iter().flatten());
+        let setback = warning(
+            set_back,
+            "The bucket has lost the latest manifests of ",
+            ". Put them back before the restore.",
+        );
         plan.warnings.extend(setback.clone());
         plan.warnings.extend(self.describe_unknown_folders(root, &backup).await?);
         Ok(PlannedRestore {
@@ -183,16 +191,17 @@ impl Tier {
     }
 
     /// This also finds a damaged backup before the restore begins.
-    async fn count_groups(&self, root: &str, backup: &Image) -> Result<usize, TierError> {
+    async fn count_groups(
+        &self,
+        root: &str,
+        backup: &Image,
+        objects: Option<&[String]>,
+    ) -> Result<usize, TierError> {
         let mut loads = Vec::new();
         for name in COORDINATOR_TOPICS {
             for partition in 0..backup.topic_by_name(name).map_or(0, |topic| topic.partitions.len() as i32) {
                 loads.push(async move {
-                    let subject = Subject::coordinator(root, name, partition);
-                    let stored: CoordinatorBackup = subject
-                        .load_latest(&*self.bucket, self.settings.backup_bytes)
-                        .await?
-                        .unwrap_or_default();
+                    let stored = self.load_coordinator(root, name, partition, objects).await?;
                     let of_groups = stored.records.iter().filter(|_| name == OFFSETS_TOPIC);
                     Ok::<usize, TierError>(
                         of_groups
@@ -226,28 +235,6 @@ fn describe_topics(backup: &Image, retention: &KeptRetention) -> BTreeMap<TopicI
     described.collect()
 }
 
-/// A figure that is unknown for one partition is unknown for the topic.
-fn add_partition(
-    topic: &mut RestoredTopic,
-    partition: i32,
-    manifest: &Manifest,
-    report: Option<&PartitionProgress>,
-) {
-    // The bucket may have lost the manifest on which the report was based.
-    let fitting = report.filter(|report| {
-        report.tiered_end_offset <= manifest.end_offset && report.author.owner >= manifest.author.owner
-    });
-    let complete_until = fitting.and_then(|report| report.complete_until);
-    let lost_offsets =
-        report.map(|report| (report.high_watermark - manifest.end_offset).max(0).unsigned_abs());
-    topic.partitions = topic.partitions.max(partition as usize + 1);
-    topic.offsets += manifest.end_offset.abs_diff(manifest.start_offset);
-    topic.bytes += manifest.data_bytes();
-    if partition == 0 {
-        topic.complete_until = complete_until;
-        topic.lost_offsets = lost_offsets;
-    } else {
-        topic.complete_until = topic.complete_until.min(complete_until);
-        topic.lost_offsets = topic.lost_offsets.zip(lost_offsets).map(|(earlier, own)| earlier + own);
-    }
+fn warning(names: Vec<String>, before: &str, after: &str) -> Option<String> {
+    (!names.is_empty()).then(|| format!("{before}{}{after}", names.into_iter().collect::<Examples>()))
 }

@@ -5,7 +5,6 @@ use super::remote_log::RemoteLog;
 use super::{Tier, blocking};
 use ottla_bucket::TierError;
 use ottla_bucket::manifest::Manifest;
-use ottla_bucket::object::Aborted;
 use ottla_bucket::reconcile::LocalLog;
 use ottla_controller::TierCommand;
 use ottla_records::control::{Marker, MarkerOptions, marker_batch};
@@ -15,6 +14,7 @@ use ottla_replication::replicas::read::CachePriority;
 use ottla_replication::replicas::remote::Rebuild;
 use ottla_storage::producer_state::ProducerStates;
 use ottla_storage::{Log, RemoteBase, StagedStray, sync_through};
+use ottla_types::backup::Cut;
 use ottla_types::{LeaderEpoch, Offset, TimestampMs};
 use std::io;
 use std::sync::Arc;
@@ -116,7 +116,11 @@ impl Tier {
 
     /// Continues at the end of the bucket if that is ahead of the log, and then lets the replica lead.
     pub(super) async fn resume(&self, mut log: Arc<RemoteLog>) -> Result<(), TierError> {
-        let manifest = self.load_manifest(&log).await?;
+        let mut manifest = self.load_manifest(&log).await?;
+        let cut = self.cut_of(&log, &manifest);
+        if let Some(cut) = &cut {
+            manifest.narrow_to(cut.start_offset..cut.end_offset, self.pages(&log)).await?;
+        }
         let local = log.local()?;
         // An earlier attempt may have crashed before the log had its epochs and producers.
         let is_unfinished = local.local_start_offset == manifest.end_offset
@@ -126,7 +130,14 @@ impl Tier {
         let is_unrelated =
             manifest.entries.is_empty() && self.broker.metadata.image().is_rival_owner(manifest.author.owner);
         if manifest.history().is_ahead_of(&local.history) && !is_unrelated || is_unfinished {
-            log = self.restart_at_end(&log, &manifest, &local).await?;
+            // The log needs all records of a copy, and those whose transactions the restore decides.
+            let first_local = match &cut {
+                _ if self.is_copy(&log) => manifest.start_offset,
+                Some(cut) => cut.stable_offset().clamp(manifest.start_offset, manifest.end_offset),
+                None => manifest.end_offset,
+            };
+            log = self.restart_at(&log, &manifest, &local, first_local).await?;
+            log = self.fill(log, &manifest, first_local).await?;
         }
         // The claim fails if a deposed leader has uploaded more in the meantime. All of this is then repeated.
         match self.open(&log, manifest.clone(), self.rights().owner()).await {
@@ -136,25 +147,38 @@ impl Tier {
             Err(TierError::Diverged(_)) => {}
             opened => *log.writer.lock().await = opened?,
         }
-        self.end_transactions(&log, &manifest).await?;
+        self.end_transactions(&log, &manifest, cut).await?;
+        self.begin_to_lead(&log).await
+    }
+
+    /// A copy has its own records, so its partition is not worse off than one without a backup. If the bucket turns out
+    /// to have more, the leader reports that and leaves them there.
+    pub(super) async fn resume_alone(&self, log: &Arc<RemoteLog>) -> Result<(), TierError> {
+        tracing::warn!(replica = %log.replica, "leading without a look at the backup, because the bucket is absent");
+        self.begin_to_lead(log).await
+    }
+
+    async fn begin_to_lead(&self, log: &Arc<RemoteLog>) -> Result<(), TierError> {
         let handle = log.lock()?.log.clone().map_err(TierError::unavailable)?;
         let end_offset = log.with_log(|_, local| local.log_end_offset())?;
         blocking(move || sync_through(&handle, end_offset).map_err(TierError::unavailable)).await?;
         self.submit(TierCommand::Resumed { id: log.replica.id, leader_epoch: log.stamp.leader_epoch }).await
     }
 
-    /// Returns the remote log under the replica's new stamp.
-    async fn restart_at_end(
+    /// Empties the log, which then continues at `offset` of the manifest. Returns the remote log under the replica's new
+    /// stamp.
+    async fn restart_at(
         &self,
         log: &Arc<RemoteLog>,
         manifest: &Manifest,
         local: &LocalLog,
+        offset: Offset,
     ) -> Result<Arc<RemoteLog>, TierError> {
-        let mut base = self.base_at(log, manifest, manifest.end_offset).await?;
+        let mut base = self.base_at(log, manifest, offset).await?;
         let common_end = self.matching_end(log, manifest, local).await?;
         if local.is_attached && local.start_offset <= common_end {
             // The manifest may not have the latest DeleteRecords.
-            base.log_start_offset = base.log_start_offset.max(local.start_offset);
+            base.log_start_offset = base.log_start_offset.max(local.start_offset).min(offset);
         }
         // The local records that the bucket lacks are kept for an administrator.
         let is_in_bucket = manifest.start_offset <= local.local_start_offset
@@ -167,7 +191,6 @@ impl Tier {
             let replica = &restarted.replica;
             let copy = (!own.is_empty()).then(|| stage_stray(&restarted, own.start)).transpose()?;
             let mut state = restarted.lock()?;
-            let offset = base.local_start_offset;
             // A report that seemed to have failed may have made the replica a leader after all.
             if !state.tier.must_resume {
                 return Err(TierError::Fenced);
@@ -183,16 +206,23 @@ impl Tier {
             if let Role::Follower { high_watermark, .. } = &mut state.role {
                 *high_watermark = offset;
             }
-            tracing::info!(%replica, offset, "continuing the log at the end of the bucket");
+            tracing::info!(%replica, offset, "continuing the log from the bucket");
             state.log().ok().and_then(|local| state.stamp(&local)).ok_or(TierError::Fenced)
         });
         Ok(self.log_of(&log.replica, stamp.await?))
     }
 
-    /// Repeats the lost markers of the transactions that are open at the end of the bucket. Readers of the bucket
-    /// already see their outcomes, and no coordinator will send them again.
-    async fn end_transactions(&self, log: &Arc<RemoteLog>, manifest: &Manifest) -> Result<(), TierError> {
-        let end_offset = log.view().map_or(0, |view| view.end_offset).min(manifest.end_offset);
+    /// Ends the transactions that are open at the end of the manifest, because no coordinator will do that. Without a
+    /// `cut`, readers of the bucket already see their outcomes, so this repeats the lost markers.
+    async fn end_transactions(
+        &self,
+        log: &Arc<RemoteLog>,
+        manifest: &Manifest,
+        cut: Option<Cut>,
+    ) -> Result<(), TierError> {
+        let known_end =
+            if cut.is_some() { Offset::MAX } else { log.view().map_or(0, |view| view.end_offset) };
+        let end_offset = known_end.min(manifest.end_offset);
         let has_open = |local: &Log| {
             local.producers().any(|producer| (0..end_offset).contains(&producer.transaction_start_offset))
         };
@@ -201,15 +231,20 @@ impl Tier {
             return Ok(());
         }
         let aborted = match self.pages(log).object_at(manifest, end_offset - 1).await? {
+            Some(_) if cut.is_some() => Vec::new(),
             Some(last) => log.folder.footer(&last).await?.aborted,
             None => return Ok(()),
+        };
+        let commits = move |producer_id| match &cut {
+            Some(cut) => cut.open_of(producer_id).is_some_and(|open| open.commits),
+            None => !aborted.iter().any(|it| it.producer_id == producer_id && it.marker_offset >= end_offset),
         };
         let now = self.broker.clock.wall_ms();
         let log = log.clone();
         blocking(move || {
             log.with_log(|state, local| {
                 if state.tier.must_resume {
-                    append_markers(local, end_offset, &aborted, log.stamp.leader_epoch, now)
+                    append_markers(local, end_offset, commits, log.stamp.leader_epoch, now)
                 } else {
                     Ok(())
                 }
@@ -228,7 +263,7 @@ fn stage_stray(log: &RemoteLog, offset: Offset) -> Result<StagedStray, TierError
 fn append_markers(
     log: &mut Log,
     tiered_end: Offset,
-    aborted: &[Aborted],
+    commits: impl Fn(i64) -> bool,
     epoch: LeaderEpoch,
     now: TimestampMs,
 ) -> Result<(), TierError> {
@@ -238,9 +273,6 @@ fn append_markers(
         .collect();
     for producer in open {
         let producer_id = producer.producer_id.0;
-        let was_aborted = aborted
-            .iter()
-            .any(|listed| listed.producer_id == producer_id && listed.marker_offset >= tiered_end);
         let options = MarkerOptions {
             base_offset: log.log_end_offset(),
             leader_epoch: epoch.0,
@@ -249,8 +281,9 @@ fn append_markers(
             producer_epoch: producer.producer_epoch.0,
             coordinator_epoch: producer.coordinator_epoch.max(0),
         };
-        let marker = marker_batch(if was_aborted { Marker::Abort } else { Marker::Commit }, &options)
-            .map_err(TierError::unavailable)?;
+        let marker =
+            marker_batch(if commits(producer_id) { Marker::Commit } else { Marker::Abort }, &options)
+                .map_err(TierError::unavailable)?;
         log.append_as_follower(marker, now).map_err(TierError::unavailable)?;
     }
     Ok(())

@@ -1,22 +1,21 @@
-//! Visits the tiered replicas once a second, applies their local retention, and starts their jobs.
+//! [Visits](super::visit) the replicas that have a folder once a second, and starts their jobs.
 
 use super::access::Rights;
 use super::leader::Duties;
-use super::offload::Confirmation;
-use super::remote_log::{RemoteLog, Status};
+use super::remote_log::RemoteLog;
+use super::visit::Visit;
 use super::volumes::{Surplus, Volume, Volumes};
 use super::{Tier, UPLOADS};
+use ottla_backup::pace::{Pace, Urgency};
 use ottla_bucket::TierError;
 use ottla_bucket::manifest::Entry;
 use ottla_metadata::memory::Use;
 use ottla_metadata::record::RestoreStage;
 use ottla_node::network::LogLimit;
-use ottla_replication::replicas::remote::Rebuild;
-use ottla_replication::replicas::topic_settings::TopicSettings;
-use ottla_replication::replicas::{Partition, lock_log};
+use ottla_replication::replicas::Partition;
 use ottla_runtime::pooled;
+use ottla_storage::LocalRetention;
 use ottla_storage::names::TIER_CACHE_DIR;
-use ottla_storage::{LocalRetention, Log};
 use ottla_types::{TopicIdPartition, broker_key};
 use std::collections::BTreeSet;
 use std::path::PathBuf;
@@ -35,25 +34,29 @@ const MIN_PAUSE: Duration = Duration::from_millis(20);
 const LOG_BYTES: usize = 2 << 10;
 
 #[derive(Debug, Clone, Copy)]
-enum Task {
+pub(super) enum Task {
     Lead(Duties),
     PrepareFollower,
     Resume,
+    /// Leads after an unclean election, although the bucket is absent.
+    ResumeAlone,
     CheckDamage,
 }
 
 #[derive(Debug)]
-struct Job {
-    log: Arc<RemoteLog>,
-    task: Task,
+pub(super) struct Job {
+    pub log: Arc<RemoteLog>,
+    pub task: Task,
     /// The job includes the work that is due once in `remote.log.manager.task.interval.ms`.
-    is_round: bool,
+    pub is_round: bool,
 }
 
 /// The work that a survey has found.
 #[derive(Debug, Default)]
-struct Due {
-    jobs: Vec<Job>,
+pub(super) struct Due {
+    pub jobs: Vec<Job>,
+    /// The leaders that wait for a turn to upload an unfilled object.
+    pub turns: Vec<(Urgency, Arc<RemoteLog>)>,
     /// The logs whose local retention waits for a confirmation.
     unconfirmed: Vec<Arc<RemoteLog>>,
 }
@@ -84,6 +87,7 @@ impl Tier {
         let mut routine = Lane::new(JOBS);
         let mut urgent = Lane::new(JOBS);
         let mut confirmations = Lane::new(CONFIRMATIONS);
+        let mut pace = Pace::new(self.settings.backup_interval_ms);
         self.clear_cache_dirs().await;
         loop {
             routine.forget_finished();
@@ -93,6 +97,11 @@ impl Tier {
             let surveyed = ottla_runtime::spawn_blocking(move || (tier.survey(&mut volumes), volumes));
             let Ok((due, measured)) = surveyed.await else { return };
             volumes = measured;
+            let tick_ms = self.settings.tick().as_millis() as u64;
+            for log in pace.admit(self.broker.clock.now_ms(), tick_ms, due.turns) {
+                log.status.lock().has_turn = true;
+                self.has_work.notify_one();
+            }
             for log in due.unconfirmed {
                 if confirmations.busy.insert(log.replica.id) {
                     let job = self.clone().run_confirmation(log, confirmations.permits.clone());
@@ -100,7 +109,7 @@ impl Tier {
                 }
             }
             for job in due.jobs {
-                let is_urgent = matches!(job.task, Task::PrepareFollower | Task::Resume);
+                let is_urgent = matches!(job.task, Task::PrepareFollower | Task::Resume | Task::ResumeAlone);
                 let lane = if is_urgent { &mut urgent } else { &mut routine };
                 if lane.busy.insert(job.log.replica.id) {
                     lane.jobs.spawn(pooled(self.clone().run_job(job, lane.permits.clone())));
@@ -144,6 +153,9 @@ impl Tier {
         let mut status = job.log.status.lock();
         status.failure.record(now_ms, &result);
         status.retry_ms = now_ms + status.failure.pause_ms(now_ms);
+        if matches!(job.task, Task::Lead(Duties { has_turn: true, .. })) {
+            status.has_turn = false;
+        }
         if job.is_round && result.is_ok() {
             status.next_round_ms = now_ms + self.settings.round_ms;
         }
@@ -161,16 +173,21 @@ impl Tier {
     }
 
     async fn perform(self: &Arc<Self>, job: &Job) -> Result<(), TierError> {
-        if self.rights() == Rights::Unknown {
+        if self.rights() == Rights::Unknown && !matches!(job.task, Task::ResumeAlone) {
             return Err(TierError::unavailable("the bucket has not passed its check"));
         }
         match job.task {
             Task::Lead(duties) => self.lead(&job.log, duties).await?,
             Task::PrepareFollower => return self.prepare_follower(&job.log).await,
             Task::Resume => return self.resume(job.log.clone()).await,
+            Task::ResumeAlone => return self.resume_alone(&job.log).await,
             Task::CheckDamage => self.tell_leader(&job.log).await?,
         }
-        if job.is_round { self.check_damage(&job.log).await } else { Ok(()) }
+        if !job.is_round {
+            return Ok(());
+        }
+        self.check_refusal(&job.log).await;
+        self.check_damage(&job.log).await
     }
 
     fn survey(&self, volumes: &mut Volumes) -> Due {
@@ -189,18 +206,20 @@ impl Tier {
 
         let surplus = self.find_surplus(volumes);
         let mut due = Due::default();
-        for topic in image.tiered_topics().filter_map(|id| broker.replicas.topic_by_id(id)) {
+        let moment = self.published_moment();
+        for topic_id in image.tiered_topics() {
+            let Some((topic, folder)) = broker.replicas.topic_by_id(topic_id).zip(image.folder_of(topic_id))
+            else {
+                continue;
+            };
             let settings = topic.settings.load_full();
+            let moment = moment.as_deref().filter(|moment| moment.covers(topic_id, folder.backed_up_since));
             for replica in topic.partitions() {
-                let volume = volumes.of(&replica.dir.load().path);
                 let surplus_end_offset = surplus.get(&replica.id).copied().unwrap_or(0);
                 let retention = LocalRetention { surplus_end_offset, ..settings.local_retention };
-                due.jobs.extend(self.visit(
-                    &replica,
-                    &settings,
-                    retention,
-                    volume.unwrap_or(&mut Volume::default()),
-                ));
+                let visit = Visit { settings: &settings, folder, moment, retention };
+                let volume = volumes.of(&replica.dir.load().path);
+                self.visit(&replica, &visit, volume.unwrap_or(&mut Volume::default()), &mut due);
             }
         }
         *self.seconds_until_full.lock() = volumes.seconds_until_full();
@@ -231,7 +250,7 @@ impl Tier {
             let settings = self.broker.replicas.topic_by_id(replica.id.topic_id)?.settings.load_full();
             let state = replica.lock_unless_hung()?;
             let local = state.log().ok()?;
-            let may_offload = settings.uploads && !state.tier.keeps_records;
+            let may_offload = settings.is_tiered && settings.uploads && !state.tier.keeps_records;
             may_offload.then(|| (replica.id, local.spare_segments(settings.local_retention, now)))
         };
         let mut surplus = Surplus::new();
@@ -241,97 +260,5 @@ impl Tier {
             surplus.extend(volume.surplus(on_volume.filter_map(spare_segments).collect()));
         }
         surplus
-    }
-
-    fn visit(
-        &self,
-        replica: &Arc<Partition>,
-        settings: &TopicSettings,
-        retention: LocalRetention,
-        volume: &mut Volume,
-    ) -> Option<Job> {
-        let now_ms = self.broker.clock.now_ms();
-        let rights = self.rights();
-        let is_reachable = !self.has_failed_check();
-        let has_current_metadata = self.has_current_metadata();
-        let mut guard = replica.lock_unless_hung()?;
-        let state = &mut *guard;
-        let mut local = lock_log(&state.log).ok()?;
-        let log = self.current_log(replica, state, &local)?;
-        let remote_bytes = log.view().map(|view| view.data_bytes());
-        let mut status = log.status.lock();
-
-        let local_bytes = local.size_bytes();
-        let pending_bytes = local.estimated_bytes_from(local.tiered_end_offset());
-        let grown_bytes =
-            status.local_bytes.replace(local_bytes).map_or(0, |before| local_bytes.saturating_sub(before));
-        if status.has_lost_owner(rights) && !status.is_in_doubt {
-            status.is_in_doubt = true;
-            status.next_collection_ms = 0;
-        }
-        volume.count_growth(grown_bytes);
-        let stable_offset = local.last_stable_offset(state.high_watermark());
-        let ready_bytes = pending_bytes.saturating_sub(local.estimated_bytes_from(stable_offset));
-        if has_current_metadata {
-            state.tier.hold.expire(now_ms);
-        }
-        state.tier.has_working_bucket = is_reachable && status.failure.0.is_none();
-        state.tier.keeps_records = status.confirmation.failure.damage().is_some();
-        state.tier.has_damage = status.damage().is_some();
-        state.tier.only_reads_bucket = matches!(rights, Rights::ReadOnly(_));
-        state.tier.is_backlogged =
-            volume.is_tight() && settings.uploads && ready_bytes > self.settings.object_bytes;
-        status.led = self.describe_led(replica, state, &local, &mut status, remote_bytes);
-
-        let has_suspicion = status.suspect_offset.is_some() && rights.owner().is_some();
-        let is_round = now_ms >= status.next_round_ms;
-        let task = if state.tier.must_resume {
-            Some(Task::Resume)
-        } else if matches!(state.tier.rebuild.as_deref(), Some(Rebuild::Wanted { .. })) {
-            Some(Task::PrepareFollower)
-        } else if status.led.is_some()
-            && local.log_end_offset() > 0
-            && (rights.owner().is_some() || !status.is_open)
-        {
-            let is_urgent =
-                volume.is_tight() && (local.awaits_upload() || local.log_dir().is_full()) && ready_bytes > 0;
-            let is_due = is_urgent || is_round && self.is_tail_due(&local, &status);
-            let duties = Duties {
-                may_upload: settings.uploads,
-                due_offset: if is_due { stable_offset } else { 0 },
-                cleans: is_round || has_suspicion,
-            };
-            let has_work = duties.cleans
-                || status.failure.0.is_some()
-                || settings.uploads && (is_urgent || ready_bytes > self.settings.object_bytes);
-            has_work.then_some(Task::Lead(duties))
-        } else {
-            status.failure.0 = None;
-            (has_suspicion || is_round && status.unreadable.is_some()).then_some(Task::CheckDamage)
-        };
-        let task = task.filter(|_| now_ms >= status.retry_ms && rights != Rights::Unknown);
-        if rights.owner().is_none() {
-            status.confirmation = Confirmation::default();
-        }
-        let confirmed_end = status.confirmation.found_end_offset.take();
-        // A confirmation that has failed has set the time of the next attempt.
-        let wants_room = (volume.is_tight() || retention.surplus_end_offset > 0)
-            && status.confirmation.failure.0.is_none();
-        let is_offload_due = now_ms >= status.next_offload_ms || wants_room || confirmed_end.is_some();
-        drop(status);
-        drop(local);
-        drop(guard);
-        if is_offload_due && rights.owner().is_some() {
-            self.offload(&log, retention, volume, confirmed_end);
-        }
-        Some(Job { log, task: task?, is_round })
-    }
-
-    /// True if the records that do not fill an object should be uploaded too.
-    fn is_tail_due(&self, local: &Log, status: &Status) -> bool {
-        let waited_ms = status.backlog.waiting_since().map_or(0, |since| self.broker.clock.wall_ms() - since);
-        // A follower may have left the ISR with a full disk, which only the upload of all its records can free.
-        let frees_follower = status.shrank_at.is_some_and(|offset| local.tiered_end_offset() < offset);
-        local.awaits_upload() || frees_follower || waited_ms >= self.settings.upload_interval_ms
     }
 }

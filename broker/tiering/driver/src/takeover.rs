@@ -16,11 +16,14 @@ use ottla_metadata::Image;
 use ottla_metadata::diagnostics::Examples;
 use ottla_metadata::record::BucketClaim;
 use ottla_replication::replicas::Partition;
+use ottla_types::Offset;
 use ottla_types::tier::TakeOverPreview;
 use std::sync::Arc;
 
 fn claim_of(image: &Image) -> Result<&BucketClaim, TierError> {
-    image.bucket_claim().ok_or_else(|| TierError::unavailable("the cluster has never had a tiered topic"))
+    image
+        .bucket_claim()
+        .ok_or_else(|| TierError::unavailable("the cluster has never had a topic in the bucket"))
 }
 
 impl Tier {
@@ -135,7 +138,11 @@ impl Tier {
         };
         let Some(stamp) = stamp else { return Ok(None) };
         let log = self.log_of(&replica, stamp);
-        let manifest = self.load_manifest(&log).await?;
+        let mut manifest = self.load_manifest(&log).await?;
+        if let Some(cut) = self.cut_of(&log, &manifest) {
+            // The source had deleted the earlier records too.
+            manifest.narrow_to(cut.start_offset..Offset::MAX, self.pages(&log)).await?;
+        }
         let local = log.local()?;
         let matching_end = self.matching_end(&log, &manifest, &local).await?;
         let is_owner = self.rights().owner().is_some();

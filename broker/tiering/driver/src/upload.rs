@@ -25,6 +25,14 @@ const MAX_SLICES: usize = 32;
 /// The copies of a higher page would not fit into a manifest.
 const MAX_REPAIRED_LEVEL: u32 = 2;
 
+/// The records that a leader uploads.
+pub(super) struct Wanted {
+    /// If these begin after the end of the manifest, the first object has a gap.
+    pub offsets: Range<Offset>,
+    /// The records from this offset on are uploaded only if they fill an object.
+    pub due_offset: Offset,
+}
+
 /// The records of the next object, as located under the replica's lock.
 struct Source {
     base_offset: Offset,
@@ -45,14 +53,14 @@ impl Tier {
         self: &Arc<Self>,
         log: &Arc<RemoteLog>,
         manifest: &Manifest,
-        due_offset: Offset,
+        wanted: &Wanted,
         producers: &mut Option<ProducerStates>,
     ) -> Result<Vec<Entry>, TierError> {
         let mut entries: Vec<Entry> = Vec::new();
         let mut transfers = JoinSet::new();
         while entries.len() < OBJECTS_PER_MANIFEST {
             let offset = entries.last().map_or(manifest.end_offset, |last| last.end_offset);
-            let Some(source) = self.next_source(log, offset, due_offset).await? else { break };
+            let Some(source) = self.next_source(log, offset, wanted).await? else { break };
             let earlier = match producers.take() {
                 Some(states) => states,
                 None => self.producers_at(log, manifest, offset).await?,
@@ -75,20 +83,20 @@ impl Tier {
     async fn next_source(
         &self,
         log: &Arc<RemoteLog>,
-        offset: Offset,
-        due_offset: Offset,
+        base_offset: Offset,
+        wanted: &Wanted,
     ) -> Result<Option<Source>, TierError> {
         let stable_offset = log.with_log(|state, local| {
             fail_point!("tier-uploads-open-transactions", return state.high_watermark());
             local.last_stable_offset(state.high_watermark())
         })?;
-        if offset >= stable_offset {
+        let offsets = base_offset.max(wanted.offsets.start)..stable_offset.min(wanted.offsets.end);
+        if offsets.is_empty() {
             return Ok(None);
         }
-        let source = self.locate(log, offset..stable_offset).await?;
-        let is_wanted =
-            source.slices.last().is_some_and(|last| last.next_offset < stable_offset || offset < due_offset);
-        Ok(is_wanted.then_some(source))
+        let source = Source { base_offset, ..self.locate(log, offsets.clone()).await? };
+        let is_wanted = |last: &LogSlice| last.next_offset < offsets.end || offsets.start < wanted.due_offset;
+        Ok(source.slices.last().is_some_and(is_wanted).then_some(source))
     }
 
     /// Uploads the records of the object or page `lost` again, as far as the local log has them. Returns entries with
@@ -157,7 +165,7 @@ impl Tier {
         blocking(move || ottla_runtime::with_long_slices(|| source.build(author, producers, now))).await
     }
 
-    async fn transfer(
+    pub(super) async fn transfer(
         self: Arc<Self>,
         log: Arc<RemoteLog>,
         object: NewObject,
@@ -183,7 +191,9 @@ impl Source {
         let mut next_offset = offsets.start;
         let mut room_bytes = max_bytes;
         while next_offset < offsets.end && slices.len() < MAX_SLICES {
-            let slice = log.read_records(next_offset, room_bytes, slices.is_empty(), offsets.end)?;
+            // A compacted topic is restored as a replica is, so it needs the empty batches too.
+            let read = if log.config().compact { Log::read } else { Log::read_records };
+            let slice = read(log, next_offset, room_bytes, slices.is_empty(), offsets.end)?;
             if slice.is_empty() {
                 break;
             }

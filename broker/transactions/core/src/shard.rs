@@ -354,6 +354,17 @@ impl<T> Shard<T> {
         self.check_loaded().map(|()| self.store.entries().map(|(id, entry)| (id, &entry.transaction)))
     }
 
+    /// The producers whose transactions are decided as committed, and whose markers may still be on their way.
+    ///
+    /// # Errors
+    /// `CoordinatorLoadInProgress` until the log has been replayed.
+    pub fn committing(&self) -> Result<Vec<i64>, ErrorCode> {
+        self.check_loaded()?;
+        let prepared = self.store.prepared().iter().filter_map(|id| self.store.get(id));
+        let committing = prepared.filter(|entry| entry.transaction.state == crate::State::PrepareCommit);
+        Ok(committing.map(|entry| entry.transaction.producer.id.0).collect())
+    }
+
     /// Panics if an invariant is violated.
     pub fn check(&self) {
         self.store.check();

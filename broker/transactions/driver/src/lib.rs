@@ -101,6 +101,15 @@ impl TransactionCoordinator {
         shards.collect::<Option<_>>().ok_or(ErrorCode::CoordinatorLoadInProgress)
     }
 
+    /// See [`machine::Shard::committing`]. Fails like [`Self::led_shards`].
+    pub fn committing(&self, image: &Image) -> Result<Vec<i64>, ErrorCode> {
+        let mut producers = Vec::new();
+        for shard in self.led_shards(image)? {
+            producers.extend(shard.inspect(|machine| machine.committing())?);
+        }
+        Ok(producers)
+    }
+
     /// Whether the shard of this partition of `__transaction_state` is open for requests.
     pub fn is_loaded(&self, partition: i32) -> bool {
         self.shards

@@ -53,6 +53,7 @@ const SYNONYMS: &[(&str, &[Synonym])] = &[
     ("min.cleanable.dirty.ratio", &[same("log.cleaner.min.cleanable.ratio")]),
     ("min.compaction.lag.ms", &[same("log.cleaner.min.compaction.lag.ms")]),
     ("min.insync.replicas", &[same("min.insync.replicas")]),
+    ("ottla.backup.enable", &[same("ottla.backup.enable")]),
     ("ottla.retention.arrival.enable", &[same("ottla.retention.arrival.enable")]),
     ("preallocate", &[same("log.preallocate")]),
     ("retention.bytes", &[same("log.retention.bytes")]),

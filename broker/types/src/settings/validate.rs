@@ -116,8 +116,8 @@ mod tests {
             assert_eq!(topic::lookup(setting.key), Some(setting));
         }
         // Kafka's authorizer, not its broker, defines `super.users` and `allow.everyone.if.no.acl.found`.
-        // The other additions belong to queues, mirrors, placement and retention.
-        assert_eq!((broker::all().count(), topic::all().count()), (343 + 6, 33 + 8));
+        // The other additions belong to queues, mirrors, placement, retention and the backup.
+        assert_eq!((broker::all().count(), topic::all().count()), (343 + 6, 33 + 9));
         assert_eq!(broker::lookup("log.retention"), None);
     }
 

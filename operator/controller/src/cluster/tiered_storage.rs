@@ -21,6 +21,12 @@ pub(super) async fn observe(
 ) -> Result<(), ReconcileError> {
     if cluster.abandoned_bucket().is_some() {
         observation.bucket.tiered_topics = tiered_topics(observation).await;
+        let uses_bucket = |answer: &Result<Option<TierReport>, NoAnswer>| match answer {
+            Ok(report) => report.as_ref().is_some_and(|report| report.backup.uses_bucket),
+            Err(NoAnswer) => true,
+        };
+        observation.bucket.is_in_use =
+            ask_for_reports(observation).await.iter().any(|(_, answer)| uses_bucket(answer));
     }
     let Some(tier) = &cluster.spec.tiered_storage else { return Ok(()) };
     if let Some(name) = &tier.secret_name {

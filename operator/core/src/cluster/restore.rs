@@ -14,9 +14,13 @@ pub struct Restore {
     #[schemars(length(min = 1, max = 255))]
     pub source: Option<String>,
     /// `Preview` only shows the plan in `status.restore`. `Drill` restores a cluster that only reads the bucket.
-    /// `TakeOver` also makes it the owner, once, unless the original is still running.
+    /// `TakeOver` also makes it the owner, once, unless the original is still running. `Automatic` does the same if the
+    /// Cluster is new and its bucket has a backup, and otherwise nothing, so it can stay in Git.
     #[serde(default)]
     pub mode: RestoreMode,
+    /// Restores all uploaded records instead of the last moment. Transactions can then be incomplete.
+    #[serde(default)]
+    pub latest: bool,
     /// Resumes retention and compaction, which a restore pauses. This has no effect on later pauses.
     #[serde(default)]
     pub resume_cleanup: bool,
@@ -29,6 +33,7 @@ pub enum RestoreMode {
     Preview,
     Drill,
     TakeOver,
+    Automatic,
 }
 
 /// The steps of a restore.
@@ -47,6 +52,8 @@ pub enum RestorePhase {
     Restored,
     /// A drill has asked for the bucket, and is not known to have got it.
     TakeOverUnconfirmed,
+    /// The mode is `Automatic`, and the Cluster was in use or its bucket had no backup.
+    NotNeeded,
 }
 
 /// Progress of a restore.
@@ -93,6 +100,9 @@ pub struct RestorePlanStatus {
     /// Time at which the source last backed up a change of its topics, settings or ACLs.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub metadata_time: Option<Time>,
+    /// Time to which the topics that are backed up, the groups and the queues return.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub moment: Option<Time>,
     /// At most 50 topics, beginning with the tiered ones that are least complete.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub topics: Vec<RestoredTopicStatus>,
@@ -107,7 +117,7 @@ pub struct RestorePlanStatus {
 pub struct RestoredTopicStatus {
     /// Name of the topic.
     pub name: String,
-    /// A topic that is not tiered is restored without records.
+    /// A topic that is neither tiered nor backed up is restored without records.
     pub tiered: bool,
     /// Number of restored offsets in all partitions.
     pub offsets: i64,

@@ -99,8 +99,8 @@ pub struct ClusterStatus {
     /// Ready, Healthy, Progressing, ConfigurationApplied, ZoneTolerant and ClosedByDefault. Reconciling, Stalled,
     /// Quiesced, VolumesAtRisk and FeaturesHeldBack are present only while they are true, ToleranceAtRisk only during a
     /// scale-down, RollbackPossible only after a change of the image, and LimitNear until all brokers have room again.
-    /// VolumeLimitReached needs `autoGrow`, and StrimziServed needs `spec.strimzi`. BucketProblem and Restored need
-    /// `spec.tieredStorage`.
+    /// VolumeLimitReached needs `autoGrow`, and StrimziServed needs `spec.strimzi`. BucketProblem, BackupFound and
+    /// Restored need `spec.tieredStorage`.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     #[schemars(extend("x-kubernetes-list-type" = "map", "x-kubernetes-list-map-keys" = ["type"]))]
     pub conditions: Vec<Condition>,

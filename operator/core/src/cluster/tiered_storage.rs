@@ -6,14 +6,14 @@ use ottla_types::tier::BucketUrl;
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
 
-/// The bucket of the topics with `remote.storage.enable`.
+/// The bucket of the backup, and of the topics with `remote.storage.enable`.
 #[derive(KubeSchema, Serialize, Deserialize, Clone, Debug, PartialEq, Eq)]
 #[serde(rename_all = "camelCase")]
 pub struct TieredStorage {
     /// `s3://BUCKET/PREFIX`, `gs://BUCKET/PREFIX` or `az://CONTAINER@ACCOUNT/PREFIX`.
     #[schemars(length(max = 1000))]
     pub url: String,
-    /// The previous `url`, which confirms a change while topics are tiered. The operator copies no objects.
+    /// The previous `url`, which confirms a change while topics use the bucket. The operator copies no objects.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(length(max = 1000))]
     pub previous_url: Option<String>,

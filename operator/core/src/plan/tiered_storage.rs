@@ -43,12 +43,16 @@ pub(super) fn outage(observed: &Observed<'_>, plan: &Plan) -> Option<String> {
 fn abandoned_bucket(observed: &Observed<'_>) -> Option<Refusal> {
     let url = observed.cluster.abandoned_bucket()?;
     let cause = match &observed.bucket.tiered_topics {
-        Some(topics) => format!("topic {} is tiered to {url}", topics.first()?),
+        Some(topics) if let Some(first) = topics.first() => format!("topic {first} is tiered to {url}"),
+        Some(_) if observed.bucket.is_in_use => format!("topics are backed up to {url}"),
+        Some(_) => return None,
         None => format!("it is unknown whether topics are tiered to {url}"),
     };
     let remedy = match observed.cluster.spec.tiered_storage {
         Some(_) => "revert spec.tieredStorage.url, or confirm the change with spec.tieredStorage.previousUrl",
-        None => "keep spec.tieredStorage until no topic has remote.storage.enable=true",
+        None => {
+            "keep spec.tieredStorage until no topic has remote.storage.enable=true, and ottla.backup.enable is false"
+        }
     };
     Some(RefusalReason::BucketInUse.with(format!("{cause}; {remedy}")))
 }

@@ -46,6 +46,7 @@ pub(super) fn update(
         ("VolumesAtRisk", plan.deleted_claims.clone().map(|message| (true, "ClaimDeleted", message))),
         ("Quiesced", quiesced(observed, plan)),
         ("Restored", tiered_storage::restored(observed.cluster)),
+        ("BackupFound", tiered_storage::backup_found(observed)),
         ("CleanupPaused", cleanup_paused(observed)),
         ("FeaturesHeldBack", plan.features.as_ref().and_then(features::held_back)),
         ("RollbackPossible", plan.features.as_ref().and_then(|it| features::rollback(it, observed))),

@@ -1,4 +1,4 @@
-//! Computes `status.tieredStorage`, and the conditions `BucketProblem` and `Restored`.
+//! Computes `status.tieredStorage`, and the conditions `BucketProblem`, `BackupFound` and `Restored`.
 
 use super::conditions::Verdict;
 use crate::cluster::{Cluster, ClusterStatus, RestoreMode, RestorePhase, TieredStorageStatus};
@@ -41,15 +41,35 @@ pub(super) fn restored(cluster: &Cluster) -> Option<Verdict> {
         RestorePhase::Failed => (false, "Failed"),
         RestorePhase::Refused => (false, "Refused"),
         RestorePhase::Planned => (false, "Planned"),
+        RestorePhase::NotNeeded => {
+            return Some((
+                false,
+                "NotNeeded",
+                "the Cluster was in use, or its bucket had no backup".to_owned(),
+            ));
+        }
     };
     Some((is_true, reason, status.error.clone().or(summary).unwrap_or_default()))
+}
+
+/// A new Cluster without `restore` may have been meant to continue the backup in its bucket.
+pub(super) fn backup_found(observed: &Observed<'_>) -> Option<Verdict> {
+    let mut found = observed.bucket.reports.values().map(|report| &report.backup.other_backups);
+    let message = format!(
+        "this Cluster has started empty, but its bucket has the backup of cluster {}; to restore that, delete this Cluster \
+         and its claims, and create it with spec.tieredStorage.restore",
+        found.find(|others| !others.is_empty())?.join(", ")
+    );
+    Some((true, "NotRestored", message))
 }
 
 /// A problem is shown until all brokers have reported that it is gone.
 pub(super) fn update_problem(status: &mut ClusterStatus, observed: &Observed<'_>) {
     let spec = &observed.cluster.spec;
     let reports = &observed.bucket.reports;
-    let should_write = spec.restore().is_none_or(|request| request.mode == RestoreMode::TakeOver);
+    let should_write = spec
+        .restore()
+        .is_none_or(|request| matches!(request.mode, RestoreMode::TakeOver | RestoreMode::Automatic));
     let found = reports.iter().find_map(|(broker, report)| Some((broker, problem(report, should_write)?)));
     let is_known = observed
         .brokers
@@ -87,7 +107,9 @@ fn problem(report: &TierReport, should_write: bool) -> Option<(&'static str, Str
     let problems = [
         ("BucketUnusable", report.bucket_error.clone()),
         ("ObjectsDamaged", first(&report.damaged)),
+        ("ObjectsUnreadable", first(report.unreadable.as_slice())),
         ("UploadsBlocked", first(&report.blocked).or_else(|| report.upkeep_error.clone())),
+        ("BackupOverdue", report.backup.overdue_seconds.and(report.backup.held_by.clone())),
         (
             "BucketReadOnly",
             report.read_only_reason.clone().filter(|_| should_write && !report.awaits_restore),

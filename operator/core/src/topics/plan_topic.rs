@@ -105,10 +105,10 @@ pub(super) fn plan(view: &TopicView<'_>, cluster: ClusterState<'_>) -> Decision 
         (None, None) => create(view, brokers, actions),
         (None, Some(_)) => {
             let message = "the topic was deleted outside the operator and is not recreated automatically; \
-                delete and reapply this resource to create an empty topic";
+                undelete it from the backup, or delete and reapply this resource to create an empty topic";
             view.decide(vec![], Reason::Missing, message)
         }
-        (Some(id), Some(recorded)) if id != recorded => {
+        (Some(id), Some(recorded)) if id != recorded && !is_undeleted(id, recorded) => {
             let message = format!(
                 "the topic was recreated outside the operator (topic id {id}, expected {recorded}); \
                  delete and reapply this resource to adopt it"
@@ -121,6 +121,11 @@ pub(super) fn plan(view: &TopicView<'_>, cluster: ClusterState<'_>) -> Decision 
         }
         (Some(id), _) => update(view, brokers, configs.get(name), actions, id),
     }
+}
+
+/// True if the topic `id` has the records of the deleted topic `recorded`.
+fn is_undeleted(id: &str, recorded: &str) -> bool {
+    recorded.parse().is_ok_and(|recorded: ottla_types::TopicId| recorded.after_undeletion().to_string() == id)
 }
 
 /// A Topic has the finalizer if no resource for its topic has `Retain`. Such a resource disappears at once, so it

@@ -11,6 +11,7 @@ mod placement;
 mod plans;
 mod proposals;
 mod tier;
+mod upload;
 
 use crate::args::{ConnectArgs, OutputArgs};
 use crate::output::{self, Table};
@@ -89,7 +90,11 @@ enum ClusterCommand {
     },
     /// Save the metadata (topics, settings, users, ACLs and quotas) for `ottla recover --from-backup`.
     Backup(backup::BackupArgs),
-    /// Show which offsets of the tiered partitions are on the disks, and which are in the bucket.
+    /// Upload everything to the bucket now, so that a restore returns to the present.
+    Upload(upload::UploadArgs),
+    /// Read everything that a restore needs from the bucket, and fail if any of it is missing or damaged.
+    VerifyBackup(upload::VerifyArgs),
+    /// Show which offsets are on the disks, which are in the bucket, and the time to which a restore returns.
     Tiers(tier::TiersArgs),
     /// Restore a new, empty cluster from its bucket. Only prints the plan unless --execute is set.
     Restore(tier::RestoreArgs),
@@ -164,6 +169,8 @@ pub(crate) async fn run(args: ClusterArgs) -> anyhow::Result<()> {
             control::brokers(&connect.admin_with_quorum().await?, &output).await
         }
         ClusterCommand::Backup(args) => backup::run(args).await,
+        ClusterCommand::Upload(args) => upload::upload(args).await,
+        ClusterCommand::VerifyBackup(args) => upload::verify(args).await,
         ClusterCommand::Tiers(args) => tier::tiers(args).await,
         ClusterCommand::Restore(args) => tier::restore(args).await,
         ClusterCommand::TakeOver(args) => tier::take_over(args).await,

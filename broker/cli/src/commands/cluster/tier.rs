@@ -6,6 +6,7 @@ use crate::time;
 use clap::Args;
 use ottla_admin::text::bytes;
 use ottla_admin::time::format_duration;
+use ottla_client::Admin;
 use ottla_client::tier::{Restore, RestoreMode, RestorePlan, RestoreState};
 use serde_json::json;
 
@@ -37,6 +38,9 @@ pub(super) struct RestoreArgs {
     /// Take over even if the source is running. It can then no longer upload or delete.
     #[arg(long, requires = "take_over")]
     force: bool,
+    /// Restore all uploaded records instead of the last moment. Transactions can then be incomplete.
+    #[arg(long)]
+    latest: bool,
     #[command(flatten)]
     connect: ConnectArgs,
     #[command(flatten)]
@@ -60,11 +64,12 @@ fn or_unknown<T>(value: Option<T>, format: impl FnOnce(T) -> String) -> String {
 }
 
 pub(super) async fn tiers(args: TiersArgs) -> anyhow::Result<()> {
-    let tiers = ottla_admin::tier::describe(&args.connect.admin().await?, args.topic.as_deref()).await?;
+    let admin = args.connect.admin().await?;
+    let tiers = ottla_admin::tier::describe(&admin, args.topic.as_deref()).await?;
     if args.output.is_json() {
         output::json(&json!(tiers.partitions))?;
     } else if tiers.partitions.is_empty() && tiers.silent.is_empty() {
-        output::line("No broker leads a tiered partition that you may describe.")?;
+        output::line("No broker leads a partition in the bucket that you may describe.")?;
     } else {
         let mut table = Table::new(&[
             "TOPIC",
@@ -91,8 +96,17 @@ pub(super) async fn tiers(args: TiersArgs) -> anyhow::Result<()> {
             ]);
         }
         table.print()?;
+        if let Some(moment) = last_moment(&admin).await {
+            output::lines(&format!("\nA restore returns to {}.", time::format(moment)))?;
+        }
     }
     tiers.silent.into_iter().next().map_or(Ok(()), |(_, error)| Err(error.into()))
+}
+
+/// `None` also for a client that may not describe the cluster.
+async fn last_moment(admin: &Admin) -> Option<i64> {
+    let broker = admin.client().broker_ids().await.ok()?.into_iter().min()?;
+    admin.broker_report(broker).await.ok()?.tier?.backup.moment
 }
 
 pub(super) async fn restore(args: RestoreArgs) -> anyhow::Result<()> {
@@ -102,27 +116,14 @@ pub(super) async fn restore(args: RestoreArgs) -> anyhow::Result<()> {
         (true, false) => RestoreMode::Drill,
         (true, true) => RestoreMode::TakeOver,
     };
-    let plan = loop {
-        match admin.restore(Restore { source: args.source.clone(), mode, force: args.force }).await? {
-            RestoreState::Running {} => {}
-            RestoreState::Finished(plan) => break plan,
-            RestoreState::SourceIsRunning {} => anyhow::bail!(
-                "the cluster that owns the bucket is still running. Leave out --take-over for a drill, stop that \
-                 cluster, or add --force to take the bucket from it"
-            ),
-            RestoreState::AlreadyRestored { source } => {
-                anyhow::bail!(
-                    "this cluster is already restored from {source}; `ottla cluster take-over` ends a drill"
-                )
-            }
-        }
-    };
+    let request = Restore { force: args.force, latest: args.latest, ..Restore::new(args.source, mode) };
+    let plan = await_plan(&admin, request).await?;
     if args.output.is_json() {
         return Ok(output::json(&json!({"mode": mode, "plan": plan}))?);
     }
     print_plan(plan)?;
     let outcome = match mode {
-        RestoreMode::Preview => {
+        RestoreMode::Preview | RestoreMode::Verify => {
             "Nothing was changed. Add --execute for a drill, or --execute --take-over to replace the source."
                 .to_owned()
         }
@@ -134,9 +135,32 @@ pub(super) async fn restore(args: RestoreArgs) -> anyhow::Result<()> {
     Ok(output::lines(&outcome)?)
 }
 
-fn print_plan(plan: RestorePlan) -> std::io::Result<()> {
+pub(super) async fn await_plan(admin: &Admin, request: Restore) -> anyhow::Result<RestorePlan> {
+    loop {
+        match admin.restore(request.clone()).await? {
+            RestoreState::Running {} => {}
+            RestoreState::Finished(plan) => return Ok(plan),
+            RestoreState::SourceIsRunning {} => anyhow::bail!(
+                "the cluster that owns the bucket is still running. Leave out --take-over for a drill, stop that \
+                 cluster, or add --force to take the bucket from it"
+            ),
+            RestoreState::AlreadyRestored { source } => {
+                anyhow::bail!(
+                    "this cluster is already restored from {source}; `ottla cluster take-over` ends a drill"
+                )
+            }
+            RestoreState::NotNeeded {} => anyhow::bail!("the broker has restored nothing"),
+        }
+    }
+}
+
+pub(super) fn print_plan(plan: RestorePlan) -> std::io::Result<()> {
     output::line(&format!("Source    cluster {}", plan.source))?;
     output::line(&format!("Metadata  backed up at {}", time::format(plan.metadata_time)))?;
+    output::line(&match plan.moment {
+        Some(moment) => format!("Moment    {}", time::format(moment)),
+        None => "Moment    none; each partition returns up to its last upload".to_owned(),
+    })?;
     let counts = [(plan.topics.len(), "topic"), (plan.acls, "ACL"), (plan.groups, "group")];
     output::line(&format!(
         "Contents  {}",
@@ -153,7 +177,7 @@ fn print_plan(plan: RestorePlan) -> std::io::Result<()> {
             row.push(or_unknown(topic.complete_until, time::format));
             row.push(or_unknown(topic.lost_offsets, |offsets| output::count(offsets as usize, "offset")));
         } else {
-            row.extend(["not tiered".to_owned(), "all records".to_owned()]);
+            row.extend(["no backup".to_owned(), "all records".to_owned()]);
         }
         row.push(retention);
         table.row(row);

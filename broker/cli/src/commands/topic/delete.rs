@@ -1,11 +1,13 @@
 //! `ottla topic delete` and `ottla topic trim`
 
 use crate::args::ConnectArgs;
-use crate::{escape, output};
-use anyhow::bail;
+use crate::output::{self, note};
+use crate::{escape, time};
+use anyhow::{Context, bail};
 use clap::Args;
 use ottla_client::Admin;
-use ottla_types::ErrorCode;
+use ottla_client::backup::DeletedTopic;
+use ottla_types::{ErrorCode, TopicId};
 use std::io::{IsTerminal, Write};
 
 #[derive(Debug, Args)]
@@ -19,6 +21,9 @@ pub(crate) struct DeleteArgs {
     /// Do not fail if a topic does not exist.
     #[arg(long)]
     if_exists: bool,
+    /// Also erase from the backup these topics, and all that were deleted earlier under their names.
+    #[arg(long)]
+    purge: bool,
     #[command(flatten)]
     connect: ConnectArgs,
 }
@@ -28,13 +33,35 @@ pub(super) async fn run(args: DeleteArgs) -> anyhow::Result<()> {
     if !args.yes && !confirmed(&args.names)? {
         bail!("nothing was deleted");
     }
+    if args.purge {
+        admin.purge_topic(&TopicId::ZERO.to_string()).await.context("nothing was deleted")?;
+    }
     let mut failed = Vec::new();
-    for (name, result) in admin.delete_topics(&args.names).await? {
-        match result {
-            Ok(()) => output::line(&format!("{name}: deleted"))?,
-            Err(error) if error.code == ErrorCode::UnknownTopicOrPartition && args.if_exists => {
-                output::line(&format!("{name}: does not exist"))?;
+    let results = admin.delete_topics(&args.names).await?;
+    // This list only adds a hint, unless the topics are to be purged. Kafka has none.
+    let kept =
+        admin.deleted_topics().await.or_else(|error| if args.purge { Err(error) } else { Ok(Vec::new()) })?;
+    for (name, result) in results {
+        let kept: Vec<&DeletedTopic> = kept.iter().filter(|topic| topic.name == name).collect();
+        let is_absent = result.as_ref().is_err_and(|error| error.code == ErrorCode::UnknownTopicOrPartition);
+        if args.purge && !kept.is_empty() && (result.is_ok() || is_absent) {
+            for topic in kept {
+                admin.purge_topic(&topic.id).await?;
             }
+            output::line(&format!("{name}: deleted and purged"))?;
+            continue;
+        }
+        match result {
+            Ok(()) => {
+                output::line(&format!("{name}: deleted"))?;
+                if let Some(topic) = kept.last() {
+                    note!(
+                        "`ottla topic undelete {name}` brings it back until {}.",
+                        time::format(topic.expires_at)
+                    );
+                }
+            }
+            Err(_) if is_absent && args.if_exists => output::line(&format!("{name}: does not exist"))?,
             Err(error) => failed.push(format!("{name}: {error}")),
         }
     }
@@ -46,7 +73,9 @@ pub(super) async fn run(args: DeleteArgs) -> anyhow::Result<()> {
 
 fn confirmed(names: &[String]) -> anyhow::Result<bool> {
     if !std::io::stdin().is_terminal() {
-        bail!("deleting a topic cannot be undone; pass --yes to confirm in non-interactive use");
+        bail!(
+            "deleting a topic without a backup cannot be undone; pass --yes to confirm in non-interactive use"
+        );
     }
     let _ = write!(std::io::stderr(), "Delete {} with all records? [y/N] ", escape::line(&names.join(", ")));
     let mut answer = String::new();

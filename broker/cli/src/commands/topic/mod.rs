@@ -5,6 +5,7 @@ mod create;
 mod delete;
 mod describe;
 mod list;
+mod undelete;
 
 use clap::{Args, Subcommand};
 
@@ -28,6 +29,8 @@ enum TopicCommand {
     /// Delete topics and all their records.
     #[command(visible_alias = "rm")]
     Delete(delete::DeleteArgs),
+    /// Bring back a deleted topic from the backup. Without a name, list those that the bucket keeps.
+    Undelete(undelete::UndeleteArgs),
     /// Delete the records before an offset.
     Trim(delete::TrimArgs),
 }
@@ -39,6 +42,7 @@ pub(crate) async fn run(args: TopicArgs) -> anyhow::Result<()> {
         TopicCommand::Describe(args) => describe::run(args).await,
         TopicCommand::Alter(args) => alter::run(args).await,
         TopicCommand::Delete(args) => delete::run(args).await,
+        TopicCommand::Undelete(args) => undelete::run(args).await,
         TopicCommand::Trim(args) => delete::trim(args).await,
     }
 }

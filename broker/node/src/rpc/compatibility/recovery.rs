@@ -12,6 +12,7 @@ pub(super) fn samples() -> Vec<Sample> {
     let adoption = Adoption { refused: vec![partition.clone()], may_miss_logs: true };
     let log = ReportedLog {
         tier_id: None,
+        is_whole: false,
         partition,
         topic_id: Some(TOPIC_ID),
         directory: DIRECTORY,

@@ -15,28 +15,52 @@ use tokio::time::Instant;
 /// How long the other brokers have to take over the leaderships.
 const HANDOVER_TIMEOUT: Duration = Duration::from_secs(10);
 /// The interval and the timeout of the handshakes with which an isolated broker looks for the others.
+/// Brokers that are stopped together notice that within this time.
+const JOINT_STOP_TIME: Duration = Duration::from_secs(2);
 const PROBE_INTERVAL: Duration = Duration::from_secs(1);
+
+/// Whether the rest of the cluster keeps running.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum Departure {
+    Alone,
+    WithAll,
+}
 
 impl Lifecycle {
     /// Returns when the broker may stop: after the handover, with a `clearance`, when all brokers are stopping,
     /// when it is cut off, or when `abort` resolves.
-    pub async fn leave(&self, peers: &Peers, clearance: &ShutdownClearance, abort: impl Future<Output = ()>) {
-        let is_alone = self.metadata.image().brokers().len() <= 1;
-        if is_alone || self.registration.epoch().is_none() {
-            return;
+    pub async fn leave(
+        &self,
+        peers: &Peers,
+        clearance: &ShutdownClearance,
+        abort: impl Future<Output = ()>,
+    ) -> Departure {
+        if self.registration.epoch().is_none() {
+            return Departure::Alone;
+        }
+        if self.metadata.image().brokers().len() <= 1 {
+            return Departure::WithAll;
         }
         tokio::select! {
-            () = self.hand_over() => {}
+            () = self.hand_over() => {
+                if self.metadata.image().is_cluster_stopping() { Departure::WithAll } else { Departure::Alone }
+            }
             () = clearance.granted() => {
                 tracing::info!("full cluster shutdown without a controller: stopping without a permit");
+                Departure::WithAll
             }
             () = all_are_stopping(&self.config, &self.metadata, peers), if self.config.stops_together => {
                 tracing::info!("all brokers are stopping, so no restart permit is needed");
+                Departure::WithAll
             }
             () = self.cut_off(peers), if self.config.role() != NodeRole::Controller => {
                 tracing::warn!("the session has expired and no other broker responds: stopping without a permit");
+                Departure::Alone
             }
-            () = abort => tracing::warn!("second stop signal: shutting down immediately"),
+            () = abort => {
+                tracing::warn!("second stop signal: shutting down immediately");
+                Departure::Alone
+            }
         }
     }
 
@@ -64,6 +88,11 @@ impl Lifecycle {
     }
 
     async fn hand_over(&self) {
+        let image = self.metadata.image();
+        // Such a quorum ends with this broker, so the others must not be about to stop without their last backup.
+        if image.has_backups() && image.membership().voters.len() < 3 && self.config.stops_together {
+            tokio::time::sleep(JOINT_STOP_TIME).await;
+        }
         self.await_permit().await;
         if !self.config.settings.get(broker_key!("controlled.shutdown.enable")) {
             return;

@@ -1,6 +1,6 @@
 //! This broker's membership in the cluster: registration, heartbeats and controlled shutdown.
 
-mod controlled_shutdown;
+pub mod controlled_shutdown;
 pub mod identity;
 pub mod introductions;
 pub mod isolation;

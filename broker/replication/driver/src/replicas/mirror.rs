@@ -62,6 +62,8 @@ impl ReplicaState {
             return None;
         }
         let limit = if self.mirrored.is_some() { self.confirmed_offset? } else { Offset::MAX };
+        let of_backup = [self.tier.compaction_limit, self.tier.mark.compaction_limit];
+        let limit = of_backup.into_iter().flatten().fold(limit, Offset::min);
         Some(limit.min(self.high_watermark()).min(self.cleanup_limit(&*self.log().ok()?)))
     }
 

@@ -31,9 +31,26 @@ pub struct TierState {
     pub keeps_records: bool,
     /// Uploads are behind and the volume is filling up, so a mirror must wait.
     pub is_backlogged: bool,
+    /// Set while the topic is backed up. Compaction may act only on the records below this offset, which every later
+    /// restore has too.
+    pub compaction_limit: Option<Offset>,
+    pub mark: PendingMark,
     pub hold: ComparisonHold,
     /// The steps by which a follower skips the records in the bucket.
     pub rebuild: Option<Box<Rebuild>>,
+}
+
+/// A leader's part in the moment that the backup is working on.
+#[derive(Debug, Default)]
+pub struct PendingMark {
+    /// The moment needs the records below this offset.
+    pub end_offset: Offset,
+    /// A deletion waits for their upload.
+    pub is_awaited: bool,
+    /// Some of them were deleted before their upload.
+    pub is_lost: bool,
+    /// A coordinator's partition is compacted only below this offset until its state is in the bucket.
+    pub compaction_limit: Option<Offset>,
 }
 
 #[derive(Debug)]
@@ -109,6 +126,11 @@ pub trait RemoteTier: std::fmt::Debug + Send + Sync {
 }
 
 impl TierState {
+    /// True if the pending moment needs records of `log` below `offset` that are not uploaded yet.
+    pub fn backup_needs(&self, log: &Log, offset: Offset) -> bool {
+        self.compaction_limit.is_some() && log.tiered_end_offset() < offset.min(self.mark.end_offset)
+    }
+
     /// The offset at which a follower must restart its log instead of fetching.
     pub(super) fn restart_offset(&self, log: &Log, request: &ReadRequest) -> Option<Tiered> {
         let tier_id = log.tier_id()?;

@@ -23,8 +23,10 @@ pub struct TopicSettings {
     pub is_read_only: bool,
     /// `acks=1` waits for the syncs that `flush.messages` causes, as in Kafka, but only if somebody has set it.
     pub acks_one_waits: bool,
-    /// These two apply only if the topic is tiered.
+    /// The replicas give up the records that are uploaded, as `local_retention` says.
+    pub is_tiered: bool,
     pub local_retention: LocalRetention,
+    /// Applies if the topic has a folder in the bucket.
     pub uploads: bool,
     pub replication: ottla_replication_core::LeaderConfig,
     pub throttled_leaders: ThrottledReplicas,
@@ -80,7 +82,7 @@ impl TopicSettings {
             unfinished_bytes: settings.get(topic_key!("ottla.retention.unfinished.bytes")),
             delete: has_policy("delete"),
             // The controller cannot refuse a default in a broker's file.
-            compact: has_policy("compact") && !is_tiered,
+            compact: has_policy("compact") && !image.relies_on_bucket(topic),
             delete_retention_ms: settings.get(topic_key!("delete.retention.ms")),
             min_compaction_lag_ms: settings.get(topic_key!("min.compaction.lag.ms")),
             max_compaction_lag_ms: settings.get(topic_key!("max.compaction.lag.ms")),
@@ -117,7 +119,12 @@ impl TopicSettings {
             has_chosen_delays: settings.is_explicit("ottla.delivery.max.delay.ms"),
             holds: TopicHolds::default(),
             local_retention: local_retention(&settings, &log),
-            uploads: !settings.get::<bool>(topic_key!("remote.log.copy.disable")),
+            is_tiered,
+            uploads: if is_tiered {
+                !settings.get::<bool>(topic_key!("remote.log.copy.disable"))
+            } else {
+                image.topic_id(topic).is_some_and(|id| image.is_backed_up(id))
+            },
             log: Arc::new(log),
             is_cleanup_paused,
             is_read_only: settings.get(topic_key!("ottla.read.only")) && !is_internal_topic(topic),
@@ -155,7 +162,7 @@ impl TopicSettings {
     /// False for a topic with delayed records, and for one that is leaving the bucket. Their replicas need the records
     /// on their disks.
     pub const fn relies_on_bucket(&self) -> bool {
-        self.uploads && self.local_retention.min_age_ms == 0
+        self.is_tiered && self.uploads && self.local_retention.min_age_ms == 0
     }
 
     /// The validation rules for a batch that is produced at `now`.

@@ -41,6 +41,7 @@ async fn complete(pending: Vec<Pending>, now: TimestampMs, deadline: Instant) ->
 /// Responds once every replica that is live or can be elected has durably advanced its log start offset.
 pub async fn handle(context: &Context, request: DeleteRecordsRequest) -> DeleteRecordsResponse {
     let deadline = Instant::now() + Duration::from_millis(u64::try_from(request.timeout_ms).unwrap_or(0));
+    await_backup(context, &request, deadline).await;
     let mut response = DeleteRecordsResponse::default();
     let (mut places, mut pending) = (Vec::new(), Vec::new());
     for topic in &request.topics {
@@ -75,6 +76,24 @@ pub async fn handle(context: &Context, request: DeleteRecordsRequest) -> DeleteR
     response
 }
 
+/// Waits for at most half of the time that remains.
+async fn await_backup(context: &Context, request: &DeleteRecordsRequest, deadline: Instant) {
+    let Some(tier) = &context.broker.tier else { return };
+    let deadline = deadline - deadline.saturating_duration_since(Instant::now()) / 2;
+    let mut deletions = Vec::new();
+    for topic in
+        request.topics.iter().filter(|topic| context.may(Operation::Delete, Resource::topic(&topic.name)))
+    {
+        for requested in &topic.partitions {
+            let offset = if requested.offset == TO_HIGH_WATERMARK { Offset::MAX } else { requested.offset };
+            deletions.extend(
+                context.replica(&topic.name, requested.partition_index).map(|replica| (replica, offset)),
+            );
+        }
+    }
+    context.connection.in_order(tier.await_backup_of(deletions, deadline)).await;
+}
+
 fn delete(
     context: &Context,
     topic: &str,
@@ -97,6 +116,7 @@ fn delete(
         return Err(ErrorCode::OffsetOutOfRange);
     }
     let previous_start = log.log_start_offset();
+    state.tier.mark.is_lost |= state.tier.backup_needs(&log, target);
     log.delete_records_before(target).map_err(|error| {
         tracing::error!(%error, "deleting records failed");
         error.code()

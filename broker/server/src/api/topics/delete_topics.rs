@@ -42,7 +42,8 @@ async fn delete(context: &Context, request: DeleteTopicsRequest) -> DeleteTopics
             topics.iter().map(|topic| result(context, topic, ErrorCode::TopicDeletionDisabled, None));
         return DeleteTopicsResponse::default().with_responses(refused.collect());
     }
-    let denied = take_unauthorized(context, &mut topics);
+    let mut denied = take_unauthorized(context, &mut topics);
+    denied.extend(take_unsaved(context, &mut topics).await);
     let command = Request::DeleteTopics { topics: topics.clone() };
     let mut responses: Vec<_> =
         match context.submit_mutation(command, context.version >= STRICT_QUOTA_FROM).await {
@@ -76,6 +77,29 @@ fn take_unauthorized(context: &Context, topics: &mut Vec<TopicRef>) -> Vec<Delet
         topics.retain(|topic| refusal(context, topic).map(|entry| denied.push(entry)).is_none());
     }
     denied
+}
+
+/// Removes the topics whose last records the backup cannot get, and returns their results.
+async fn take_unsaved(context: &Context, topics: &mut Vec<TopicRef>) -> Vec<DeletableTopicResult> {
+    let Some(tier) = &context.broker.tier else { return Vec::new() };
+    let id_of = |topic: &TopicRef| match topic {
+        TopicRef::Name(name) => context.image().topic_id(name),
+        TopicRef::Id(id) => Some(*id),
+    };
+    let ids = topics.iter().filter_map(id_of).collect();
+    let unsaved = Box::pin(context.connection.in_order(tier.upload_before_deletion(ids))).await;
+    let refusal = |topic: &TopicRef| {
+        let message = format!(
+            "The topic is not deleted, because the backup lacks the last records of partition {}. That partition \
+             needs a leader, no open transaction and a working bucket. Try again, or give up the backup of the topic \
+             by setting its ottla.backup.enable to false.",
+            unsaved.get(&id_of(topic)?)?
+        );
+        Some(result(context, topic, ErrorCode::PolicyViolation, Some(message)))
+    };
+    let mut refused = Vec::new();
+    topics.retain(|topic| refusal(topic).map(|entry| refused.push(entry)).is_none());
+    refused
 }
 
 /// Reveals a topic's name or absence only to a client that may describe it.

@@ -17,6 +17,7 @@ use crate::{BucketError, TierError, frame};
 use bytes::Bytes;
 use futures::TryStreamExt;
 use ottla_types::{LeaderEpoch, Offset, TimestampMs};
+use std::ops::Range;
 
 pub const PAGE_ENTRIES: usize = 64;
 const MAX_BYTES: usize = 4 << 20;
@@ -60,6 +61,9 @@ pub struct Entry {
     pub data_checksum: u32,
     #[prost(uint32, tag = "10")]
     pub footer_bytes: u32,
+    /// The object has replaced several small ones.
+    #[prost(bool, tag = "11")]
+    pub is_merged: bool,
 }
 
 #[derive(Clone, Copy, PartialEq, Eq, prost::Message)]
@@ -95,13 +99,18 @@ pub struct Manifest {
     /// An offset of each [damaged](crate::damage) object, in order. Only a download shows that one is repaired.
     #[prost(int64, repeated, tag = "11")]
     pub damaged_offsets: Vec<Offset>,
+    /// The objects were last rewritten from a log that was compacted up to this offset, at this time.
+    #[prost(int64, tag = "13")]
+    pub compacted_offset: Offset,
+    #[prost(int64, tag = "14")]
+    pub compacted_at: TimestampMs,
 }
 
 impl Manifest {
     /// Reads the latest manifest. That of a partition without one has the number 0.
     pub async fn load(folder: &Folder) -> Result<Self, TierError> {
         for _ in 0..LOAD_ATTEMPTS {
-            let number = names::highest_number(&*folder.bucket, &folder.manifests()).await?;
+            let number = folder.latest_number().await?;
             if number == 0 {
                 return Ok(Self::default());
             }
@@ -121,7 +130,7 @@ impl Manifest {
             return Ok(());
         }
         let Some(name) = folder.bucket.list(&folder.objects()).try_next().await? else { return Ok(()) };
-        if names::highest_number(&*folder.bucket, &folder.manifests()).await? > 0 {
+        if folder.latest_number().await? > 0 {
             return Err(TierError::Fenced);
         }
         let defect = "is in a folder that has lost its manifests";
@@ -233,6 +242,22 @@ impl Manifest {
             let children = pages.children(&entry).await?;
             self.entries.splice(index..=index, children.iter().copied());
         }
+    }
+
+    /// Leaves only the records at `offsets`.
+    pub async fn narrow_to(&mut self, offsets: Range<Offset>, pages: Pages<'_>) -> Result<(), TierError> {
+        self.truncate_to(offsets.end, pages).await?;
+        while self.start_offset < offsets.start {
+            self.trim_to(offsets.start, pages).await?;
+        }
+        Ok(())
+    }
+
+    /// The id of the object or page that lists `offset`. A leader that replaces an object changes it.
+    #[must_use]
+    pub fn id_at(&self, offset: Offset) -> Option<u64> {
+        let found = self.entries.iter().find(|entry| (entry.base_offset..entry.end_offset).contains(&offset));
+        found.map(|entry| entry.id)
     }
 
     /// False if [`Self::replace`] could make the manifest too large to be read.

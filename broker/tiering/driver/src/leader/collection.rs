@@ -45,6 +45,7 @@ impl Leader<'_> {
         if !is_complete {
             return Ok(());
         }
+        self.tier.try_oldest_object(self.log, &*self.manifest()?).await;
         if !self.tier.is_cleanup_paused() {
             let has_more = garbage.len() == MAX_NAMES;
             self.tier.delete_as_owner(garbage).await?;
@@ -52,6 +53,8 @@ impl Leader<'_> {
                 self.collect_again();
                 return Ok(());
             }
+        } else if !garbage.is_empty() {
+            return Ok(());
         }
         let mut manifest = Manifest::clone(&*self.manifest()?);
         manifest.collected_at = now.wall_ms;

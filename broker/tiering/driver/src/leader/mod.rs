@@ -5,14 +5,17 @@
 
 mod collection;
 mod repair;
+mod rewrite;
 
 use super::remote_log::RemoteLog;
+use super::upload::Wanted;
 use super::{Tier, blocking};
 use ottla_bucket::TierError;
 use ottla_bucket::manifest::{Manifest, Retention};
 use ottla_bucket::writer::Writer;
 use ottla_replication::replicas::partition::ReplicaState;
 use ottla_storage::Log;
+use ottla_storage::producer_state::ProducerStates;
 use ottla_types::{Offset, TimestampMs, fail_point};
 use std::sync::Arc;
 
@@ -26,6 +29,8 @@ pub(super) struct Duties {
     /// The records below this offset are uploaded even if they do not fill an object.
     pub due_offset: Offset,
     pub cleans: bool,
+    /// See [`Status::has_turn`](super::remote_log::Status::has_turn).
+    pub has_turn: bool,
 }
 
 struct Leader<'a> {
@@ -123,7 +128,11 @@ impl Leader<'_> {
 
     async fn work(&mut self, duties: Duties) -> Result<(), TierError> {
         // Neither may keep the other from running: a full bucket needs deletions, and a full disk uploads.
-        let uploaded = if duties.may_upload { self.upload(duties.due_offset).await } else { Ok(()) };
+        let uploaded = match duties {
+            Duties { may_upload: false, .. } => Ok(()),
+            Duties { has_turn: true, due_offset: 0, .. } => self.merge().await,
+            _ => self.upload(duties.due_offset).await,
+        };
         let cleaned =
             if duties.cleans && self.tier.has_current_metadata() { self.clean(duties).await } else { Ok(()) };
         uploaded.and(cleaned)
@@ -134,46 +143,75 @@ impl Leader<'_> {
         for _ in 0..MAX_STEPS {
             let mut manifest = Manifest::clone(&*self.manifest()?);
             let start_offset = self.log.with_log(|_, local| local.log_start_offset())?;
+            let is_protected = !manifest.entries.is_empty() && self.trim_limit() < manifest.end_offset;
             // The log has no epochs for deleted records, so nothing shows that the next object continues those.
-            if start_offset >= manifest.end_offset && start_offset > manifest.start_offset {
+            if start_offset >= manifest.end_offset && start_offset > manifest.start_offset && !is_protected {
                 producers = None;
-                self.trim().await?;
+                self.trim_to(start_offset).await?;
                 continue;
             }
-            let entries = self.tier.upload(self.log, &manifest, due_offset, &mut producers).await?;
-            if entries.is_empty() {
+            let wanted =
+                Wanted { offsets: if is_protected { start_offset } else { 0 }..Offset::MAX, due_offset };
+            if !self.add_objects(&mut manifest, &wanted, &mut producers).await? {
+                let mut status = self.log.status.lock();
+                status.exhausted_offset = status.exhausted_offset.max(due_offset);
                 break;
-            }
-            let history = self.log.local()?.history;
-            for entry in entries {
-                manifest.push(entry, &history);
-                self.tier.pages(self.log).fold(&mut manifest, rand::random).await?;
             }
             self.commit(manifest).await?;
         }
         Ok(())
     }
 
+    /// Uploads objects that continue `manifest`, and lists them there. Returns false if no records were wanted.
+    async fn add_objects(
+        &self,
+        manifest: &mut Manifest,
+        wanted: &Wanted,
+        producers: &mut Option<ProducerStates>,
+    ) -> Result<bool, TierError> {
+        let entries = self.tier.upload(self.log, manifest, wanted, producers).await?;
+        let history = self.log.local()?.history;
+        for entry in &entries {
+            manifest.push(*entry, &history);
+            self.tier.pages(self.log).fold(manifest, rand::random).await?;
+        }
+        Ok(!entries.is_empty())
+    }
+
     async fn clean(&mut self, duties: Duties) -> Result<(), TierError> {
         let expired = self.expire().await;
         for _ in 0..MAX_STEPS {
-            self.trim().await?;
+            let start_offset = self.log.with_log(|_, local| local.log_start_offset())?;
+            self.trim_to(start_offset.min(self.trim_limit())).await?;
         }
         expired?;
+        if duties.may_upload && self.is_rewrite_due()? {
+            self.rewrite().await?;
+        }
         self.collect(duties).await
     }
 
     async fn expire(&mut self) -> Result<(), TierError> {
         let manifest = self.manifest()?;
         let now = self.tier.broker.clock.wall_ms();
-        let retention =
-            self.log.with_log(|state, local| retention_of(state, local, manifest.end_offset, now))?;
+        let is_tiered = self.tier.broker.metadata.image().is_tiered(&self.log.replica.topic);
+        // A copy follows the retention of its log.
+        let retention = self.log.with_log(|state, local| {
+            (is_tiered || local.has_remote_records())
+                .then(|| retention_of(state, local, manifest.end_offset, now))
+        })?;
+        let Some(retention) = retention else { return Ok(()) };
         raise_log_start(self.log, retention.start_offset(&manifest, self.tier.pages(self.log)).await?).await
     }
 
-    /// Takes one step towards a manifest that starts where the log does.
-    async fn trim(&mut self) -> Result<(), TierError> {
-        let start_offset = self.log.with_log(|_, local| local.log_start_offset())?;
+    /// An application may delete its input as soon as it has processed it. A restore returns to an earlier moment.
+    fn trim_limit(&self) -> Offset {
+        fail_point!("backup-trims-its-moment", return Offset::MAX);
+        self.log.status.lock().protected_offset.unwrap_or(Offset::MAX)
+    }
+
+    /// Takes one step towards a manifest that starts at `start_offset`, which the log must have reached.
+    async fn trim_to(&mut self, start_offset: Offset) -> Result<(), TierError> {
         let stored = self.manifest()?;
         if stored.start_offset >= start_offset {
             return Ok(());

@@ -55,6 +55,9 @@ impl Leader<'_> {
             status.damage_end_offset = loss.end_offset;
             status.keeper = keeper;
         }
+        if duties.may_upload && !loss.repairable.is_empty() && self.is_compacted_copy()? {
+            return self.rewrite().await;
+        }
         if duties.may_upload {
             for lost in loss.repairable {
                 self.repair_entry(lost).await?;

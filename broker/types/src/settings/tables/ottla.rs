@@ -21,6 +21,10 @@ pub const ROWS: &[Setting] = &[
     .applied("Format of the audit log file: text or json."),
     row("ottla.audit.log.lines.per.second", Kind::Long, "100", between(0, 1_000_000), Medium, ReadOnly)
         .applied("Maximum decisions, and failed logins, logged per second for one client; 0 means no limit."),
+    row("ottla.backup.deleted.retention.ms", Kind::Long, "604800000", at_least(0), Medium, ClusterWide)
+        .applied("Time for which the bucket keeps a deleted topic that was backed up."),
+    row("ottla.backup.enable", Kind::Boolean, "true", ANY, Medium, ClusterWide)
+        .applied("Whether topics are backed up if the brokers have a bucket; false in a cluster created before 0.6.0."),
     row("ottla.balance", Kind::String, "suggest", Valid::OneOf(&["off", "suggest", "leaders", "full"]), Medium, ClusterWide)
         .applied("Whether the controller only suggests a balancing, or moves leaders or also replicas by itself."),
     row("ottla.balance.interval.ms", Kind::Long, "60000", between(200, 3_600_000), Medium, ClusterWide)
@@ -173,7 +177,7 @@ pub const ROWS: &[Setting] = &[
     row("ottla.tier.allow.http", Kind::Boolean, "false", ANY, Medium, ReadOnly)
         .applied("Whether the bucket may be reached without TLS."),
     row("ottla.tier.backup.interval.ms", Kind::Long, "60000", between(100, 86_400_000), Medium, ReadOnly)
-        .applied("Interval at which changed metadata and groups' offsets are copied to the bucket."),
+        .applied("Interval between backups. In this time, a broker uploads at most 60 unfilled objects for them."),
     row("ottla.tier.ca.file", Kind::String, "", ANY, Medium, ReadOnly)
         .applied("PEM file with private CAs that are trusted for the bucket, besides the public ones."),
     row("ottla.tier.cache.bytes", Kind::Long, "0", at_least(0), Medium, ReadOnly)

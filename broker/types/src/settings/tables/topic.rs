@@ -92,6 +92,8 @@ pub const ROWS: &[Setting] = &[
     row("min.insync.replicas", Kind::Int, "1", at_least(1), Medium, ClusterWide)
         .applied("Minimum ISR size required to accept a write with acks=all. Unless it is set, it is 2 for a topic with at \
          least three replicas."),
+    row("ottla.backup.enable", Kind::Boolean, "true", ANY, Medium, ClusterWide)
+        .applied("Whether the topic is backed up if the brokers have a bucket; false in a cluster created before 0.6.0."),
     row("ottla.delivery.group.enable", Kind::Boolean, "false", ANY, Medium, ClusterWide)
         .applied("Whether a record whose ottla-group header names a queue of this topic goes to no other share group."),
     row("ottla.delivery.max.delay.ms", Kind::Long, "0", at_least(0), Medium, ClusterWide)

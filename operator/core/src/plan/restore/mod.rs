@@ -27,6 +27,11 @@ pub(super) fn plan(observed: &Observed<'_>, plan: &mut Plan) {
     let step = match (observed.cluster.spec.restore(), recorded(observed.cluster)) {
         (None, status) => status.map(|_| RestoreStep::Record(None)),
         (Some(_), _) if observed.cluster.spec.hibernate => None,
+        (Some(request), Some(status))
+            if status.phase == RestorePhase::NotNeeded && request.mode == status.mode =>
+        {
+            None
+        }
         (Some(request), Some(status)) if status.is_restored() => follow_up(observed, request, status, plan),
         (Some(request), status) => attempt(observed, request, status.cloned().unwrap_or_default(), plan),
     };
@@ -80,11 +85,20 @@ fn attempt(
         RestoreMode::Preview => (tier::RestoreMode::Preview, "reading the plan from the bucket"),
         RestoreMode::Drill => (tier::RestoreMode::Drill, "restoring the cluster for a drill"),
         RestoreMode::TakeOver => (tier::RestoreMode::TakeOver, "restoring the cluster"),
+        RestoreMode::Automatic => {
+            (tier::RestoreMode::TakeOver, "restoring the cluster if its bucket has a backup")
+        }
     };
     plan.report(Operation::new(OperationKind::Restore, None, None, message.to_owned(), 0));
     let status =
         RestoreStatus { phase: RestorePhase::Running, generation, source: None, plan: None, ..status };
-    Some(RestoreStep::Run(status, tier::Restore { source: request.source.clone(), mode, force: false }))
+    let if_needed = status.mode == RestoreMode::Automatic;
+    let restore = tier::Restore {
+        latest: request.latest,
+        if_needed,
+        ..tier::Restore::new(request.source.clone(), mode)
+    };
+    Some(RestoreStep::Run(status, restore))
 }
 
 fn follow_up(
@@ -125,6 +139,8 @@ fn follow_up(
                 RefusalReason::RestoreFailed
                     .with(format!("the takeover is not confirmed; {remedy} ({cause})")),
             );
+        }
+        (RestoreMode::TakeOver, RestoreMode::Automatic) | (RestoreMode::Automatic, RestoreMode::TakeOver) => {
         }
         (done, wanted) if done != wanted => {
             let message =

@@ -10,7 +10,7 @@ use ottla_types::tier::{RestorePlan, RestoreState, RestoredTopic};
 const MAX_TOPICS: usize = 50;
 const MAX_WARNINGS: usize = 20;
 const SOURCE_IS_RUNNING: &str = "the cluster that owns the bucket is still running; set spec.tieredStorage.restore.mode \
-                                 to Drill, or stop that cluster and set the mode to Preview and then to TakeOver";
+                                 to Drill, or stop that cluster and set the mode to Preview and then back";
 
 impl RestoreStatus {
     /// The status after [`super::RestoreStep::Run`].
@@ -31,6 +31,7 @@ impl RestoreStatus {
             Ok(RestoreState::SourceIsRunning {}) => {
                 Self { phase: RestorePhase::Refused, error: Some(SOURCE_IS_RUNNING.to_owned()), ..ended }
             }
+            Ok(RestoreState::NotNeeded {}) => Self { phase: RestorePhase::NotNeeded, ..ended },
             Err(error) => Self { phase: RestorePhase::Failed, error: Some(shorten(&error)), ..ended },
         }
     }
@@ -51,10 +52,11 @@ fn summarize(mut plan: RestorePlan) -> RestorePlanStatus {
     let others = plan.topics.len() - tiered;
     RestorePlanStatus {
         summary: format!(
-            "{tiered} tiered topics, {others} topics without their records, {} ACLs and {} groups",
+            "{tiered} topics with their records, {others} without, {} ACLs and {} groups",
             plan.acls, plan.groups
         ),
         metadata_time: time(plan.metadata_time),
+        moment: plan.moment.and_then(time),
         topics: plan.topics.into_iter().take(MAX_TOPICS).map(topic).collect(),
         warnings: plan.warnings.iter().take(MAX_WARNINGS).map(|warning| shorten(warning)).collect(),
     }

@@ -73,7 +73,7 @@ fn each_mode_sends_one_request_and_the_plan_is_bounded() {
     ] {
         set_mode(&mut model, mode);
         assert_eq!(requests(&mut model, &Ok(finished())), expected);
-        assert_condition(&model, "Restored", &["True", "1 tiered topics"]);
+        assert_condition(&model, "Restored", &["True", "1 topics with their records"]);
     }
 }
 
@@ -150,4 +150,18 @@ fn only_the_pause_of_a_finished_restore_is_ended() {
     assert!(!resumes(&model), "the brokers have been seen without the pause");
     model.status().restore.as_mut().unwrap().cleanup_resumed = false;
     assert!(resumes(&model));
+}
+
+#[test]
+fn an_automatic_restore_asks_once_whether_or_not_the_bucket_has_a_backup() {
+    for (response, reason) in [(finished(), "Restored"), (RestoreState::NotNeeded {}, "NotNeeded")] {
+        let mut model = new_cluster(RestoreMode::Automatic);
+        assert!(matches!(step(&model.observe()), Some(RestoreStep::Run(_, request)) if request.if_needed));
+        assert_eq!(requests(&mut model, &Ok(response.clone())), "TakeOver");
+        set_mode(&mut model, RestoreMode::Automatic);
+        assert_eq!(requests(&mut model, &Ok(response)), "");
+        let conditions = &model.status().conditions;
+        assert_eq!(crate::conditions::find(conditions, "Restored").unwrap().reason, reason);
+        assert!(crate::conditions::find(conditions, "Stalled").is_none());
+    }
 }

@@ -227,7 +227,8 @@ impl ReplicaApplier {
     fn give_up_log(&self, image: &Image, name: &TopicPartition, topic_id: TopicId) {
         let now = self.clock.wall_ms();
         let is_empty = || self.dirs.get(name).is_some_and(|log| log.lock().size_bytes() == 0);
-        let removed = if image.tier_id(topic_id).is_none() || is_empty() {
+        let is_remote = image.topic(topic_id).is_some_and(|topic| image.relies_on_bucket(&topic.name));
+        let removed = if !is_remote || is_empty() {
             self.dirs.delete(name, now)
         } else {
             self.dirs.move_out(name, now)

@@ -6,6 +6,7 @@
 
 use super::ReplicaApplier;
 use crate::replicas::partition::ReplicaState;
+use crate::replicas::remote::PendingMark;
 use crate::replicas::{Partition, lock_log};
 use ottla_controller::restore::must_resume;
 use ottla_metadata::{Image, PartitionImage};
@@ -32,7 +33,10 @@ impl ReplicaApplier {
         let earlier_tier_id = std::mem::replace(&mut state.tier.id, image.tier_id(topic_id));
         if state.tier.id != earlier_tier_id || !is_same_epoch {
             state.tier.rebuild = None;
+            state.tier.mark = PendingMark::default();
         }
+        let known_limit = state.tier.compaction_limit.filter(|_| state.tier.id == earlier_tier_id);
+        state.tier.compaction_limit = image.is_backed_up(topic_id).then(|| known_limit.unwrap_or(0));
         let Ok(mut log) = lock_log(&state.log) else { return };
         let has_ended = log.tier_id().is_some_and(|tier_id| image.has_tier_ended(topic_id, tier_id));
         // The removal of a replica raises the leader epoch. Without one, this replica was part of the comparison. It

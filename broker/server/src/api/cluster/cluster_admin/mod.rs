@@ -64,8 +64,9 @@ fn decode(context: &Context, body: &Bytes) -> Result<AdminRequest, (ErrorCode, S
     if body.len() > wire::MAX_PLAN_REQUEST_BYTES {
         return Err(too_large());
     }
-    // Only a plan or a declaration may be this large, so it is decoded only for a client that may submit one.
-    if !context.has_cluster_permission(Operation::Alter) {
+    // Only a plan, a declaration or a broker's request may be this large, so it is decoded only for those who may send one.
+    if ![Operation::Alter, Operation::ClusterAction].into_iter().any(|it| context.has_cluster_permission(it))
+    {
         authorize(context, AdminRequest::SubmitMovePlan(NewMovePlan::default()))?;
     }
     let request = blocking::run_if(true, || wire::from_bytes(body)).ok();
@@ -76,6 +77,7 @@ fn decode(context: &Context, body: &Bytes) -> Result<AdminRequest, (ErrorCode, S
                 AdminRequest::SubmitMovePlan(_)
                     | AdminRequest::Balance(_)
                     | AdminRequest::DeclareManaged { .. }
+                    | AdminRequest::Tier(TierRequest::Backup(_))
             )
         })
         .ok_or_else(too_large)
@@ -87,7 +89,13 @@ fn authorize(context: &Context, request: AdminRequest) -> Result<AdminRequest, (
         // The response has only the topics that the client may describe.
         AdminRequest::Mirror(MirrorRequest::DescribeOrigins {})
         | AdminRequest::DescribeActivity(_)
-        | AdminRequest::Tier(TierRequest::Describe { .. }) => &[],
+        | AdminRequest::Tier(TierRequest::Describe { .. } | TierRequest::ListDeleted {}) => &[],
+        // A broker passes this request on to the first one.
+        AdminRequest::Tier(TierRequest::Upload { is_final })
+            if *is_final || context.has_cluster_permission(Operation::ClusterAction) =>
+        {
+            &[Operation::ClusterAction]
+        }
         // The permissions are those on the group and the topic.
         AdminRequest::Jobs(_) => &[],
         AdminRequest::CheckMetadata {}
@@ -111,7 +119,12 @@ fn authorize(context: &Context, request: AdminRequest) -> Result<AdminRequest, (
         | AdminRequest::AlterMovePlan { .. }
         | AdminRequest::ApproveProposal(_)
         | AdminRequest::Tier(
-            TierRequest::Restore(_) | TierRequest::TakeOver { .. } | TierRequest::PreviewTakeOver {},
+            TierRequest::Restore(_)
+            | TierRequest::TakeOver { .. }
+            | TierRequest::PreviewTakeOver {}
+            | TierRequest::Upload { .. }
+            | TierRequest::Undelete { .. }
+            | TierRequest::Purge { .. },
         )
         | AdminRequest::Unregister { .. } => &[Operation::Alter],
         // Brokers ask each other.
@@ -119,7 +132,8 @@ fn authorize(context: &Context, request: AdminRequest) -> Result<AdminRequest, (
             TierRequest::Compare {}
             | TierRequest::DescribeReplicas { .. }
             | TierRequest::DescribeLocalStarts { .. }
-            | TierRequest::ReportDamage { .. },
+            | TierRequest::ReportDamage { .. }
+            | TierRequest::Backup(_),
         ) => &[Operation::ClusterAction],
     };
     let is_allowed = |operation| match request {

@@ -1,0 +1,136 @@
+"""A deleted topic comes back from the backup."""
+
+import json
+import time
+
+import pytest
+
+from harness import partitions as at
+from harness.backups import BACKED_UP, CLEANING, ON_REQUEST, lose, put, restore, table, upload
+from harness.tiers import MARKS, numbered
+from harness.transactions import Client
+from harness.waiting import eventually
+
+pytestmark = MARKS
+
+
+def deleted(cluster):
+    return [topic["name"] for topic in json.loads(cluster.run("topic undelete -o json"))]
+
+
+@pytest.mark.parametrize("size", [1, 3])
+def test_a_topic_returns_with_its_last_records_and_its_settings(start_tiered, bucket_dir, size):
+    cluster = start_tiered(bucket_dir.settings() | ON_REQUEST, size)
+    cluster.create("t", 2, size, {"max.message.bytes": 7777})
+    cluster.create("state", 1, size, {"cleanup.policy": "compact"})
+    at.write(cluster, "t", numbered(0, 5))
+    put(cluster, "state", a="1", b="2")
+    put(cluster, "state", a=None)
+    for topic in ("t", "state"):
+        at.delete_topic(cluster, topic)
+    assert deleted(cluster) == ["t", "state"]
+    assert "5 offsets" in cluster.run("topic undelete t")
+    cluster.run("topic undelete state")
+    cluster.wait_healthy()
+    at.write(cluster, "t", numbered(5, 6))
+    assert (cluster.values("t"), table(cluster, "state")) == (numbered(0, 6), {"b": "2"})
+    assert (at.settings_of(cluster, "t")["max.message.bytes"], deleted(cluster)) == ("7777", [])
+
+    at.delete_topic(cluster, "t")
+    cluster.run("topic undelete t")
+    at.configure(cluster, "t", {"ottla.backup.enable": "false"})
+    for broker in cluster.brokers.values():
+        broker.stop()
+        broker.restart()
+    assert cluster.values("t") == numbered(0, 6)
+
+
+def test_a_topic_returns_beside_its_successor_also_in_a_restored_cluster(start_tiered, bucket_dir):
+    old = start_tiered(bucket_dir.settings() | BACKED_UP)
+    for value in "ab":
+        old.create("t", 1, 1)
+        at.write(old, "t", value)
+        at.delete_topic(old, "t")
+    old.create("t", 1, 1)
+    assert "under another one" in old.run("topic undelete t", status=1)
+    assert "no such topic" in old.run("topic undelete u", status=1)
+    old.run("topic undelete t --as second")
+    upload(old)
+    lose(old)
+    new = start_tiered(bucket_dir.settings() | BACKED_UP)
+    assert restore(new)["warnings"] == []
+    new.run("topic undelete t --as first")
+    assert [new.values(topic) for topic in ("first", "second", "t")] == [["a"], ["b"], []]
+
+
+def test_a_purge_the_end_of_the_wait_and_opting_out_erase_the_records(start_tiered, bucket_dir):
+    cluster = start_tiered(bucket_dir.settings() | BACKED_UP)
+    names = ["purged", "purged-later", "private", "expired"]
+    for name in names:
+        cluster.create(name, 1, 1)
+        at.write(cluster, name, [f"<{name}>"])
+    upload(cluster)
+
+    def stored():
+        content = b"".join(path.read_bytes() for path in bucket_dir.files("/objects/"))
+        return [name for name in names if f"<{name}>".encode() in content]
+
+    cluster.run("topic delete purged-later expired --yes")
+    assert stored() == names
+    cluster.run("topic delete purged purged-later --yes --purge")
+    assert at.configure(cluster, "private", {"ottla.backup.enable": "false"}) == "NONE"
+    eventually(lambda: stored() == ["expired"])
+    cluster.run("config set brokers ottla.backup.deleted.retention.ms=1")
+    eventually(lambda: not stored() and not deleted(cluster))
+    assert cluster.values("private") == ["<private>"]
+
+
+def test_a_deletion_waits_for_the_successor_of_a_crashed_leader(start_tiered, bucket_dir):
+    cluster = start_tiered(bucket_dir.settings() | ON_REQUEST, 3)
+    victim = 2 if cluster.controller() == 3 else 3
+    cluster.create("t", -1, -1, assignments=[{"PartitionIndex": 0, "BrokerIds": [victim, 1, 5 - victim]}])
+    upload(cluster)
+    at.write(cluster, "t", "abc")
+    cluster.brokers[victim].kill()
+    cluster.run("topic delete t --yes")
+    assert "3 offsets" in cluster.run("topic undelete t")
+
+
+def test_a_topic_with_records_behind_an_open_transaction_is_deleted_only_without_its_backup(start_tiered, bucket_dir):
+    cluster = start_tiered(bucket_dir.settings() | BACKED_UP)
+    cluster.create("t", 1, 1)
+    with Client(cluster.bootstrap) as client:
+        client.producer("p").write("t", "open")
+        at.write(cluster, "t", "a")
+        assert "lacks the last records of partition 0" in cluster.run("topic delete t --yes", status=1)
+        assert cluster.values("t") == ["open", "a"]
+        at.configure(cluster, "t", {"ottla.backup.enable": "false"})
+        cluster.run("topic delete t --yes")
+    assert deleted(cluster) == []
+
+
+def test_the_time_in_which_a_topic_was_deleted_expires_no_records(start_tiered, bucket_dir):
+    cluster = start_tiered(bucket_dir.settings() | BACKED_UP | CLEANING)
+    cluster.create("t", 1, 1, {"retention.ms": 10_000})
+    at.write(cluster, "t", "a")
+    at.delete_topic(cluster, "t")
+    time.sleep(2)
+    cluster.run("topic undelete t")
+    assert int(at.settings_of(cluster, "t")["retention.ms"]) > 11_000
+
+
+def test_a_purge_is_refused_before_the_deletion_or_outlasts_a_restore(start_tiered, bucket_dir):
+    old = start_tiered(bucket_dir.settings() | ON_REQUEST)
+    for name in ("t", "kept"):
+        old.create(name, 1, 1)
+        at.write(old, name, [f"<{name}>"])
+    upload(old)
+    old.run("config set brokers ottla.cleanup.paused=true")
+    assert "nothing was deleted" in old.run("topic delete t --yes --purge", status=1)
+    old.run("config delete brokers ottla.cleanup.paused")
+    old.run("topic delete t --yes --purge")
+    lose(old)
+    assert not any(b"<t>" in path.read_bytes() for path in bucket_dir.files())
+    new = start_tiered(bucket_dir.settings() | BACKED_UP)
+    plan = restore(new)
+    assert ([topic["name"] for topic in plan["topics"]], plan["warnings"], deleted(new)) == (["kept"], [], [])
