@@ -96,6 +96,17 @@ def test_a_drill_that_overwrites_keys_leaves_a_compacted_copy_whole(sides):
     assert "compacted partition is copied again" in west(TRUNCATE, status=1)
 
 
+def test_a_failback_keeps_the_shared_records_of_a_partition_that_was_never_compacted(sides):
+    east, west = copied(sides, {"cleanup.policy": "compact"})
+    west(f"{STOP} --failover && ottla produce t -k a x")
+    refusal = west(TRUNCATE, status=1)
+    assert "offsets 2 to 2 of t-0" in refusal
+    before = west.mirror.describe()["copied_bytes"]
+    west(f"{TRUNCATE} --discard {token(refusal)}")
+    west.mirror.assert_equal("t")
+    assert (table(west), west.mirror.describe()["copied_bytes"]) == (table(east), before)
+
+
 def test_a_copy_that_outlasts_the_tombstones_arrives_unless_a_key_was_deleted(sides):
     east, west = copied(sides, {**COMPACTED, "delete.retention.ms": 1})
     west.mirror.pause("t")

@@ -37,6 +37,9 @@ pub enum PartitionEvent {
     Compared {
         shared: Offset,
         end: Offset,
+        /// No replica's cleaner has reached those offsets, so none of their records has replaced an earlier one.
+        #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+        is_uncompacted: bool,
     },
     /// No transaction is open, and every replica that can be elected has exactly the leader's log.
     Stopped {
@@ -61,7 +64,8 @@ pub(super) fn apply(draft: &mut Draft, report: PartitionReport) {
         PartitionEvent::KeysCompared(offset) if offset >= record.doubted_below => record.doubted_below = 0,
         PartitionEvent::Failed(failure) if state.is_copying() => fail(record, &failure),
         PartitionEvent::Truncated(offset) if state.is_copying() => diverge(draft, record, offset),
-        PartitionEvent::Compared { shared, end } if state == MirrorState::LogAlignment => {
+        PartitionEvent::Compared { shared, end, is_uncompacted } if state == MirrorState::LogAlignment => {
+            record.is_shared_part_whole |= is_uncompacted;
             if shared >= end {
                 align(draft, record, shared);
                 (record.diverged_offset, record.era) = (shared, record.era + 1);

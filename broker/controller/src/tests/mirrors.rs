@@ -164,7 +164,7 @@ fn a_write_that_races_with_a_failback_fails_the_partition_instead_of_being_disca
         consented_ends: Vec::new(),
     });
     sync(&mut controller, SyncedTopic { shared, ..synced("a") });
-    report(&mut controller, "a", PartitionEvent::Compared { shared: 5, end: 6 });
+    report(&mut controller, "a", PartitionEvent::Compared { shared: 5, end: 6, is_uncompacted: false });
     let failed = first(&controller, "a");
     assert_eq!((failed.state(), failed.partition.alignment_for(LeaderEpoch(0))), (MirrorState::Failed, None));
 }
@@ -251,7 +251,7 @@ fn a_consent_covers_no_offset_that_the_user_has_not_seen() {
             consented_ends: vec![8],
         };
         sync(&mut controller, SyncedTopic { shared: Some(history), ..synced("a") });
-        report(&mut controller, "a", PartitionEvent::Compared { shared, end });
+        report(&mut controller, "a", PartitionEvent::Compared { shared, end, is_uncompacted: false });
         assert_eq!(first(&controller, "a").state(), state);
     }
 }

@@ -8,7 +8,7 @@ use ottla_metadata::Mirrored;
 use ottla_node::rpc::plane::Lane;
 use ottla_protocol::ApiKey;
 use ottla_types::mirror::PartitionStatus;
-use ottla_types::{Offset, TopicId, TopicIdPartition};
+use ottla_types::{BrokerId, Offset, TopicId, TopicIdPartition};
 use serde::{Deserialize, Serialize};
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::atomic::Ordering::Relaxed;
@@ -38,6 +38,8 @@ pub(super) enum Question {
     Positions { max_age_ms: u64, min_metadata_offset: u64 },
     /// The defaults of these topic settings, which the broker's own file can set.
     Defaults(BTreeSet<String>),
+    /// How far the broker's replicas of these partitions are compacted.
+    Compaction(Vec<TopicIdPartition>),
 }
 
 #[derive(Debug, Default, Serialize, Deserialize)]
@@ -62,9 +64,22 @@ pub struct BrokerReport {
     /// One entry for each broker that has answered [`Question::Defaults`].
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub(super) defaults: Vec<BTreeMap<String, String>>,
+    /// One entry for each replica that has answered [`Question::Compaction`].
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    pub(super) compacted_ends: Vec<(TopicIdPartition, BrokerId, Offset)>,
 }
 
 impl Dependencies {
+    pub(super) fn report_on_compaction(&self, partitions: &[TopicIdPartition]) -> BrokerReport {
+        let end_of = |id: &TopicIdPartition| {
+            Some((*id, self.config.node_id, self.replicas.get(*id)?.compacted_end()?))
+        };
+        BrokerReport {
+            compacted_ends: partitions.iter().filter_map(end_of).collect(),
+            ..BrokerReport::default()
+        }
+    }
+
     fn report_on_defaults(&self, keys: &BTreeSet<String>) -> BrokerReport {
         let image = self.metadata.image();
         let default = |key: &str| image.topic_default(key, self.config.node_id, &self.config.static_settings);
@@ -86,6 +101,7 @@ impl Link {
                 self.report_on_positions(Duration::from_millis(max_age_ms), min_metadata_offset)
             }
             Some(Question::Defaults(keys)) => self.broker.report_on_defaults(keys),
+            Some(Question::Compaction(partitions)) => self.broker.report_on_compaction(partitions),
         }
     }
 
@@ -182,6 +198,7 @@ pub(super) async fn gather(
         all.unmirrored = all.unmirrored.or(report.unmirrored);
         all.groups_at_source.extend(report.groups_at_source);
         all.defaults.extend(report.defaults);
+        all.compacted_ends.extend(report.compacted_ends);
         all.led.extend(report.led);
         all.source_ends.extend(report.source_ends);
         all.obstacles.extend(report.obstacles);
@@ -253,6 +270,7 @@ impl Mirrors {
         match (link, request.question.as_ref()) {
             (Some(link), question) => link.answer(question),
             (None, Some(Question::Defaults(keys))) => self.broker.report_on_defaults(keys),
+            (None, Some(Question::Compaction(partitions))) => self.broker.report_on_compaction(partitions),
             (None, _) => BrokerReport { lacks_positions: true, ..BrokerReport::default() },
         }
     }

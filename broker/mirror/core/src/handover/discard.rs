@@ -120,7 +120,7 @@ impl std::fmt::Display for Discard {
             write!(f, ", and the transactions from offset {first} that the other cluster has aborted")?;
         }
         if self.is_copied_anew {
-            f.write_str(", and all earlier ones until this compacted partition is copied again")?;
+            f.write_str(", and, if compaction may have reached them, all earlier ones until this compacted partition is copied again")?;
         }
         Ok(())
     }

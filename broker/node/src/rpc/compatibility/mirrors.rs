@@ -65,7 +65,7 @@ pub(super) fn samples() -> Vec<Sample> {
             complete_ms: 7,
         },
         PartitionEvent::Failed(failure),
-        PartitionEvent::Compared { shared: 3, end: 5 },
+        PartitionEvent::Compared { shared: 3, end: 5, is_uncompacted: false },
         PartitionEvent::Stopped {
             offset: 5,
             aborted: vec![AbortedTransaction { producer_id: 8, first_offset: 2 }],

@@ -176,6 +176,13 @@ impl Partition {
         state.followers.wake_all();
     }
 
+    /// The end of the records that may have replaced earlier ones in this replica. `None` unless compaction is held, so
+    /// that it stays there.
+    pub fn compacted_end(&self) -> Option<Offset> {
+        let state = self.lock_unless_hung().filter(|state| state.is_compaction_held)?;
+        state.log().ok().map(|log| log.compacted_end())
+    }
+
     /// Takes the next step of an alignment or a stop, and returns its result once there is one. It may read the disk.
     pub fn advance_mirror(self: &Arc<Self>, now: Timestamps) -> Option<PartitionReport> {
         let mut state = self.lock_unless_hung()?;
@@ -187,6 +194,7 @@ impl Partition {
                 PartitionEvent::Compared {
                     shared: epoch_end.map_or(copy.end, |it| it.1).min(theirs.offset),
                     end: copy.end,
+                    is_uncompacted: false,
                 }
             }
             MirrorState::Stopping => self.stop_mirror(&mut state, &copy, now)?,
