@@ -127,6 +127,13 @@ pub enum Path {
     TierPurged,
     /// The tiering of a partition with uploaded records was turned off.
     TieringEnded,
+    /// A new cluster was restored from a copy of the bucket, and compared with the history.
+    BackupRestored,
+    /// The restore ended a transaction that was open at its moment.
+    BackupAbortedTransaction,
+    BackupCommittedTransaction,
+    BackupOfCompactedLog,
+    BackupOfTrimmedLog,
 }
 
 #[derive(Debug, Default)]

@@ -1,6 +1,7 @@
 //! The history of a run, recorded outside of the brokers so that no fault can erase it.
 
 use crate::coverage::Coverage;
+use crate::invariants::backup::Timeline;
 use crate::invariants::compaction::Compaction;
 use crate::invariants::coordinators::Replacements;
 use crate::invariants::health::Health;
@@ -89,6 +90,7 @@ pub struct PartitionHistory {
     pub queue: Queue,
     pub share_writes: Writes,
     pub tier: PartitionTier,
+    pub timeline: Timeline,
 }
 
 /// The present or next period without faults and changes. Only a run with a queue tracks it.

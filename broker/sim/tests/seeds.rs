@@ -39,6 +39,8 @@ fn search_for(path: &str) -> (&'static [&'static str], std::ops::Range<usize>) {
         (&["tiering-off"], 1..20)
     } else if starts_with(&["Tier"]) {
         (&["tiers"], 1..20)
+    } else if starts_with(&["Backup"]) {
+        (&["backup"], 1..40)
     } else if starts_with(&["Health"]) {
         (&["outages"], 1..20)
     } else if starts_with(&["QueueFailure"]) {

@@ -4,6 +4,7 @@
 //! `ottla-storage` additionally run their own `check()` after every event.
 
 pub mod availability;
+pub mod backup;
 pub mod clients;
 pub mod compaction;
 pub mod coordinators;
@@ -29,6 +30,7 @@ use crate::coverage::Path;
 use crate::history::History;
 use crate::records::{self, Record, RecordId};
 use crate::scenario::{LOG_DIRS, Profile, Scenario};
+use crate::system::now_ms;
 use crate::workload::TRIMMED_TOPIC;
 use ottla_metadata::Image;
 use ottla_node::probe::Event;
@@ -66,6 +68,9 @@ pub fn observe(history: &mut History, scenario: &Scenario, broker: BrokerId, eve
                 if scenario.retention.is_some() {
                     retention::observe_arrival(history.partition(id), epoch, offset);
                 }
+                if scenario.has_backup() {
+                    history.partition(id).timeline.appended_ms.insert((epoch, offset), now_ms());
+                }
                 if let RecordId::Marker { producer, outcome, .. } = record.id {
                     history.decisions.is_replicated(producer, outcome, "a marker");
                 }
@@ -80,6 +85,7 @@ pub fn observe(history: &mut History, scenario: &Scenario, broker: BrokerId, eve
                 copies::electable_replicas_are_complete(history, id);
                 for index in known..history.partition(id).committed.len() {
                     let (record, _) = history.partition(id).committed[index];
+                    history.partition(id).timeline.committed_ms.push(now_ms());
                     transactions::observe_committed(history, broker, id, record);
                     queues::observe_committed(history, scenario, id, record);
                 }

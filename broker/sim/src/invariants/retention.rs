@@ -59,6 +59,7 @@ fn advance_start(partition: &mut PartitionHistory, start: Offset, high_watermark
     }
     let committed = high_watermark.min(partition.committed_end());
     assert!(start <= committed, "the log start offset {start} passes the high watermark {committed}");
+    partition.timeline.observe_start(start);
     Some(std::mem::replace(&mut partition.log_start_offset, start))
 }
 

@@ -104,6 +104,7 @@ impl Scenario {
         match profile {
             Profile::Tiers => return Self::tiered(),
             Profile::TieringOff => return Self::with_tiering_off(),
+            Profile::Backup => return Self::with_backup(),
             _ => {}
         }
         let mut scenario = Self::without_jobs(profile);
@@ -193,6 +194,11 @@ impl Scenario {
     /// Whether two clusters hand over a compacted topic with a queue and ACLs, instead of the main topic.
     pub fn has_service(&self) -> bool {
         self.profile == Profile::Mirror && self.has_compaction
+    }
+
+    /// Whether the brokers have a bucket in which they back up all topics, none of which is tiered.
+    pub fn has_backup(&self) -> bool {
+        self.profile == Profile::Backup
     }
 
     /// Whether anything but replication changes the logs, which are then checked after every such change.

@@ -35,6 +35,7 @@ pub enum Profile {
     Outages,
     Tiers,
     TieringOff,
+    Backup,
 }
 
 impl Profile {
@@ -71,7 +72,7 @@ impl Profile {
             Power | Network | Restarts | Groups | Disks | Reconfiguration | Latency | Transactions
             | LogDirs => 0.15,
             Isr | Blackout | Overload | LargeTopics | Retention | Compaction | Disasters | Queues
-            | Mirror | Tiers | TieringOff => 0.0,
+            | Mirror | Tiers | TieringOff | Backup => 0.0,
         }
     }
 
@@ -151,6 +152,11 @@ impl Profile {
                 vec![Kill, Kill, Wipe, DelayMetadata, DelayControllerRequests, DelayControllerRequests],
                 subset(&mixed, 0.2),
             ].concat(), seldom),
+            // A moment needs a leader for every partition, so the faults leave pauses.
+            Self::Backup => ([
+                vec![KillLeader, KillCoordinator, DelayTransactionRequests, DelayTransactionRequests, StepClock],
+                subset(&mixed, 0.2),
+            ].concat(), 1_000..4_000),
             Self::LogDirs => ([
                 vec![FailingDirectory, CrashDuringMaintenance, PowerLoss], subset(&mixed, 0.3),
             ].concat(), seldom),
@@ -188,6 +194,7 @@ impl Profile {
             ]
             .concat(),
             Self::TieringOff => [vec![ToggleTiering; 4], vec![DeleteRecords, ElectPreferredLeaders]].concat(),
+            Self::Backup => [subset(&routine, 0.4), vec![DeleteRecords, MoveLeader]].concat(),
             Self::Disasters | Self::Outages => vec![ElectPreferredLeaders],
             Self::Racks => vec![CreateTopicDuringOutage, CreateTopicDuringOutage, ElectPreferredLeaders],
             Self::Distance => vec![CreateOrDeleteTopic, ElectPreferredLeaders],

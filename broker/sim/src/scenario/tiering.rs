@@ -1,8 +1,11 @@
-//! Adds tiered storage and a failing bucket to the scenario of another profile.
+//! Adds a failing bucket, with tiered storage or a backup, to the scenario of another profile.
 
 use super::{Fault, Operation, Profile, RetentionLimits, Scenario};
 use crate::bucket::BucketFault::{Corruption, Errors, LostResponses, Outage, Slowness};
 use rand::{random_bool, random_range};
+
+/// The files of the simulated disk date from 1970, and the local retention counts from that time too.
+const CENTURY_MS: i64 = 100 * 365 * 86_400_000;
 
 #[derive(Debug, Clone, Copy)]
 pub struct Tiering {
@@ -31,8 +34,6 @@ impl Scenario {
 
     /// No limit of retention is reached, so only DeleteRecords and the end of tiering remove records.
     pub(super) fn with_tiering_off() -> Self {
-        // The files of the simulated disk date from 1970, and the local retention counts from that time too.
-        const CENTURY_MS: i64 = 100 * 365 * 86_400_000;
         let mut scenario = Self::without_jobs(Profile::TieringOff);
         scenario.partitions = 1 + i32::from(scenario.has_transactions);
         scenario.retention = Some(RetentionLimits::new(CENTURY_MS, 1 << 30));
@@ -43,6 +44,17 @@ impl Scenario {
             upload_interval_ms: random_range(100..300),
             main_topic_from_ms: None,
         });
+        scenario
+    }
+
+    /// Only compaction and DeleteRecords remove records, so the history knows what each moment had.
+    pub(super) fn with_backup() -> Self {
+        let mut scenario = Self::without_jobs(Profile::Backup);
+        (scenario.has_transactions, scenario.has_compaction, scenario.is_flushed) = (true, true, true);
+        scenario.partitions = 2;
+        scenario.retention = Some(RetentionLimits::new(CENTURY_MS, 1 << 30));
+        let faults = [Errors, Slowness, LostResponses, Corruption, Outage].map(Fault::Bucket);
+        scenario.faults.extend(faults.into_iter().filter(|_| random_bool(0.4)));
         scenario
     }
 

@@ -10,6 +10,7 @@ pub mod mirror;
 mod move_plans;
 mod producer;
 mod queue;
+pub mod restore;
 mod session;
 mod straggler;
 mod transactions;

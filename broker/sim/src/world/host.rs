@@ -79,6 +79,14 @@ const TIER_SETTINGS: &[&str] = &[
     "ottla.backup.enable=false",
 ];
 
+const BACKUP_SETTINGS: &[&str] = &[
+    "ottla.tier.url=file:///bucket",
+    "ottla.tier.object.bytes=4096",
+    "ottla.tier.collection.interval.ms=7000",
+    "ottla.tier.backup.interval.ms=700",
+    "remote.log.manager.task.interval.ms=100",
+];
+
 pub struct Host {
     pub volume: Volume,
     pub bucket: Option<Arc<dyn Bucket>>,
@@ -246,6 +254,9 @@ fn configuration(id: BrokerId, machine: HostId, scenario: &Scenario) -> BrokerCo
         flags.extend(TIER_SETTINGS.iter().map(ToString::to_string));
         flags.push(format!("remote.log.manager.task.interval.ms={}", tiering.round_ms));
         flags.push(format!("ottla.tier.upload.interval.ms={}", tiering.upload_interval_ms));
+    }
+    if scenario.has_backup() {
+        flags.extend(BACKUP_SETTINGS.iter().map(ToString::to_string));
     }
     if scenario.has_service() {
         flags.extend(SERVICE_SETTINGS.iter().map(ToString::to_string));

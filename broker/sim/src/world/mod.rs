@@ -1,5 +1,6 @@
 //! One run: brokers, clients and faults, advanced together one millisecond at a time.
 
+mod backups;
 mod calm;
 mod disasters;
 mod distance;
@@ -48,8 +49,9 @@ pub struct World {
     levels: Levels,
     history: SharedHistory,
     network: SharedNetwork,
-    /// Present in a run with tiered storage.
+    /// Present in a run with tiered storage or a backup.
     store: Option<Arc<Store>>,
+    backups: backups::Backups,
     hosts: BTreeMap<BrokerId, Host>,
     /// The broker that is being stepped, to which probe events are attributed.
     current: Rc<Cell<BrokerId>>,
@@ -95,7 +97,8 @@ impl World {
                 .collect(),
             clients: None,
             monitor: None,
-            store: scenario.tiering.map(|_| Arc::default()),
+            store: (scenario.tiering.is_some() || scenario.has_backup()).then(Arc::default),
+            backups: backups::Backups::default(),
             scenario,
             levels,
             network,
@@ -115,6 +118,7 @@ impl World {
             // Creating the logs of a large topic then takes longer than a broker's session.
             self.hosts.values().for_each(|host| host.volume.set_max_latency_us(30_000));
         }
+        self.plan_destructions();
         self.advance(self.scenario.first_fault_ms());
         self.strand_uploader();
         while now_ms() < FAULT_PHASE_MS.end {
@@ -132,6 +136,7 @@ impl World {
         }
         self.check_records();
         self.await_healthy_check();
+        self.check_restores();
         self.summary()
     }
 
@@ -153,6 +158,7 @@ impl World {
             HostClock::default().enter();
             self.clients.take_if(|clients| clients.step().is_some());
             self.monitor.take_if(|monitor| monitor.step().is_some());
+            self.observe_moments();
             self.fire_triggers();
             if self.scenario.profile == Profile::LargeTopics && now_ms().is_multiple_of(100) {
                 availability::elections_take_effect(&mut self.history.lock());
@@ -247,7 +253,7 @@ impl World {
         let history = self.history.lock();
         transactions::check_ended(&history)?;
         retention::check_followers(&history)?;
-        if let Some(store) = &self.store {
+        if let Some(store) = self.store_of_tiers() {
             invariants::tiers::check_settled(&history, &store.content)?;
         }
         self.hosts

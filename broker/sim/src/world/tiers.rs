@@ -1,7 +1,7 @@
 //! Connects the bucket to the brokers, the faults and the invariants of a run.
 
 use super::World;
-use crate::bucket::BucketFault;
+use crate::bucket::{BucketFault, Store};
 use crate::invariants::tiers::{losses, manifests, replicas};
 use crate::scenario::{FAULT_PHASE_MS, Fault, SESSION_TIMEOUT_MS};
 use crate::system::now_ms;
@@ -17,15 +17,22 @@ impl World {
         }
     }
 
+    /// The bucket of a run with tiered topics. That of a backup is judged by the restores from it.
+    pub(super) fn store_of_tiers(&self) -> Option<&Store> {
+        self.scenario.tiering.and(self.store.as_deref())
+    }
+
     pub(super) fn step_bucket(&self) {
-        let Some(store) = &self.store else { return };
+        let Some(store) = self.store_of_tiers() else {
+            return self.store.iter().for_each(|store| store.tick(drop));
+        };
         store.tick(|change| manifests::observe(&mut self.history.lock(), &store.content, change));
         store.content.objects.lock().extend(losses::due_back(&mut self.history.lock()));
     }
 
     /// Must follow the broker's step at once, because retention is judged by the broker's clock.
     pub(super) fn check_tiered_replicas(&self, broker: BrokerId) {
-        if self.store.is_some() {
+        if self.scenario.tiering.is_some() {
             replicas::check_all(&mut self.history.lock(), &self.scenario, broker);
             losses::check(&mut self.history.lock(), broker);
         }

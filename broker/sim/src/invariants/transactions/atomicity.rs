@@ -156,6 +156,18 @@ impl Transactions {
         }
     }
 
+    /// The member that began a transaction, and the offset that it sends.
+    pub fn input_end(&self, number: TransactionNumber) -> (usize, Offset) {
+        let transaction = &self.all[number as usize];
+        (transaction.instance.member, transaction.input.end)
+    }
+
+    /// Whether a recent transaction is committed, but has some of its markers still to come.
+    pub fn has_unmarked_commit(&self) -> bool {
+        let mut recent = self.all.iter().rev().take(10);
+        recent.any(|it| it.outcome == Some(Marker::Commit) && it.committed_in.len() < it.output.len())
+    }
+
     pub fn count(&self, outcome: Marker) -> usize {
         self.all.iter().filter(|transaction| transaction.outcome == Some(outcome)).count()
     }

@@ -20,7 +20,6 @@ pub const TRANSACTION_TIMEOUT_MS: u64 = 2_500;
 
 pub struct Instance {
     pub id: InstanceId,
-    /// The transactional id, which is also the id of the group that stores the member's offset.
     pub name: StrBytes,
     pub session: Session,
     pub protocol: Protocol,
@@ -44,7 +43,7 @@ impl Instance {
     pub async fn initialize(member: usize, session: Session) -> Self {
         let mut instance = Self {
             id: InstanceId { member, generation: 0 },
-            name: format!("transactional-{member}").into(),
+            name: super::name_of(member),
             session,
             protocol: if random_bool(0.5) { Protocol::OLD_V1 } else { Protocol::V1 },
             producer: ProducerIdAndEpoch::NONE,
@@ -145,9 +144,8 @@ impl Instance {
         Ok(if misbehaves(0.2) { Marker::Abort } else { Marker::Commit })
     }
 
-    /// The main topic always has at least two partitions.
     fn input(&self) -> Target {
-        Target::main(&self.session.history.lock().image).swap_remove(self.id.member % 2)
+        super::input_of(&self.session.history.lock().image, self.id.member)
     }
 
     /// The first partitions of a transaction are in permanent topics. Later ones may be deleted before it ends.

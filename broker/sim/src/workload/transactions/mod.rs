@@ -10,13 +10,25 @@ mod produce;
 mod protocol;
 mod requests;
 
-use super::session::{Session, sleep_ms};
+use super::session::{Session, Target, sleep_ms};
 use crate::scenario::is_before_recovery;
 use instance::Instance;
+use kafka_protocol::protocol::StrBytes;
+use ottla_metadata::Image;
 use rand::{random_bool, random_range};
 use tokio::task::JoinSet;
 
-const MEMBERS: usize = 3;
+pub const MEMBERS: usize = 3;
+
+/// The transactional id of a member, which is also the id of the group that stores its offset.
+pub fn name_of(member: usize) -> StrBytes {
+    format!("transactional-{member}").into()
+}
+
+/// The main topic always has at least two partitions.
+pub fn input_of(image: &Image, member: usize) -> Target {
+    Target::main(image).swap_remove(member % 2)
+}
 
 /// Runs until the members have committed a transaction that began after the end of the workload.
 pub async fn run(session: Session) {
