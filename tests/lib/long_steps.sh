@@ -36,6 +36,7 @@ step_upgrade() {
   run_pytest compatibility upgrade
 }
 
+RESTORE_OF_APPLICATIONS=test_cluster_backup_applications.py
 REGISTRY_TEST=test_security_ecosystem.py::test_the_registry_keeps_a_schema_across_a_restart
 MOVE_BY_GUIDE=test_cluster_mirror_applications.py
 MOVE_BY_RESOURCE=test_mirror_applications.py
@@ -43,7 +44,7 @@ MOVE_BY_RESOURCE=test_mirror_applications.py
 step_clients-long() {
   run_clients --all -m long --ignore-glob='*_flink.py' --ignore-glob='*_upstream.py' --deselect "$REGISTRY_TEST" \
     --ignore "$MOVE_BY_GUIDE" --ignore test_cluster_capacity.py --ignore test_cluster_soak.py \
-    --ignore test_cluster_stores.py
+    --ignore test_cluster_stores.py --ignore "$RESTORE_OF_APPLICATIONS"
 }
 
 step_buckets() {
@@ -60,7 +61,7 @@ step_soak() { OTTLA_PROFILE=${OTTLA_PROFILE:-release} run_pytest clients --all -
 # applications move without it, and the tests are reported as skipped.
 step_registry() {
   local status=0
-  run_clients --all "$REGISTRY_TEST" "$MOVE_BY_GUIDE" || status=$?
+  run_clients --all "$REGISTRY_TEST" "$MOVE_BY_GUIDE" "$RESTORE_OF_APPLICATIONS" || status=$?
   tests/kubernetes/run --all -- "$MOVE_BY_RESOURCE" ${PYTEST_ARGS[@]+"${PYTEST_ARGS[@]}"} || status=$?
   return "$status"
 }

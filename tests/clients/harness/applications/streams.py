@@ -51,6 +51,11 @@ class WordCount(Application):
         if not self.keeps_state:
             shutil.rmtree(self.state)
 
+    def crash(self):
+        """The machine is lost with its state directory."""
+        self.server.kill()
+        shutil.rmtree(self.state)
+
     def feed(self):
         words = WORDS * REPETITIONS
         topics.produce(self.address, f"{self.name}-in", dict.fromkeys(range(PARTITIONS), words))
