@@ -468,4 +468,13 @@ TIERED = [
     production_target("tiered-off", "extra_mb", "idle memory beyond the baseline's", "MB", limit=1),
     production_target("tiered-off", "extra_anonymous_mb", "the same for anonymous memory", "MB"),
     production_target("tiered-off", "fallen_limits", "limits that are fuller than the baseline's", limit=0),
+    production_target("tiered-backup-loss", "s", "time that a disaster loses, at worst", "s", limit=120),
+    production_target("tiered-backup-loss", "objects_per_s", "unfilled objects of each broker", "/s", limit=1),
+    production_target("tiered-backup-loss", "requests_per_s", "all requests of each broker", "/s"),
+    production_target("tiered-backup-restore", "s", "100 compacted topics of 1 GB restored", "s", limit=60),
+    production_target("tiered-backup-restore", "command_s", "of which the command", "s"),
+    production_target("tiered-backup-undelete", "small_s", "1 MB undeleted", "s", limit=10),
+    production_target("tiered-backup-undelete", "large_s", "1 GB undeleted", "s", limit=10),
+    production_target("tiered-backup-live", "off_p99_ms", "ack p99 without the backup", "ms"),
+    production_target("tiered-backup-live", "p99_ratio", "ack p99 with the backup to that", limit=1.5),
 ]

@@ -13,7 +13,7 @@ from concurrent.futures import ThreadPoolExecutor
 from harness.memory import gauges
 from harness.waiting import eventually
 
-from . import clusters, idle_group, proc, scenarios, systems, tiered_reads, tiered_store, traffic
+from . import backup_scenarios, clusters, idle_group, proc, scenarios, systems, tiered_reads, tiered_store, traffic
 from .steady_scenarios import measured_flags
 from .tiered_topic import TIERED, TIMEOUT_SECONDS, Topic, records_in
 from .traffic import SHAPES, Numbers, Shape, prefixed
@@ -180,6 +180,10 @@ _MEASUREMENTS: dict[str, Callable[[argparse.Namespace], Numbers]] = {
     "tiered-readers": tiered_reads.readers,
     "tiered-start": tiered_reads.start,
     "tiered-off": off,
+    "tiered-backup-loss": backup_scenarios.loss,
+    "tiered-backup-restore": backup_scenarios.restore,
+    "tiered-backup-undelete": backup_scenarios.undelete,
+    "tiered-backup-live": backup_scenarios.live,
 }
 
 

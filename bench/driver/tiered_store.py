@@ -21,9 +21,10 @@ class Store:
     relay_address: str
 
     def settings(self, is_delayed: bool = True) -> dict[str, object]:
-        """The settings of a broker. The short interval spares each set-up a wait for local retention."""
+        """For a broker without a backup. The short interval spares each set-up a wait for local retention."""
         endpoint = f"http://{self.relay_address}" if is_delayed else None
-        return {**self.bucket.settings(endpoint), **MEMORY, "remote.log.manager.task.interval.ms": 1000}
+        own = {"remote.log.manager.task.interval.ms": 1000, "ottla.backup.enable": "false"}
+        return {**self.bucket.settings(endpoint), **MEMORY, **own}
 
     def _ask_relay(self, *words: int) -> Numbers:
         print(*words, file=self.relay.stdin, flush=True)
