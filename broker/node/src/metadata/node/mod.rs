@@ -139,6 +139,8 @@ struct Running {
     connected_voters: BTreeSet<BrokerId>,
     /// The quorum's membership has to be checked against the registered brokers.
     plan_due: bool,
+    /// The broker whose vote the last proposed change of the membership takes while it is fenced.
+    demoted: Option<BrokerId>,
     /// A write that failed for lack of space. It is retried at every tick, and Raft stalls until it succeeds.
     unwritten: Option<Persist>,
 }
@@ -156,6 +158,7 @@ pub async fn run(node: Node, mut events: UnboundedReceiver<Event>) -> Result<(),
         wakeful_ticks: WAKEFUL_TICKS,
         connected_voters: BTreeSet::new(),
         plan_due: true,
+        demoted: None,
         unwritten: None,
     };
     loop {
@@ -240,6 +243,8 @@ impl Running {
                 MembershipChange::AddLearner(node) => ("adding observer", node),
                 MembershipChange::Remove(node) => ("removing member", node),
             };
+            let is_fenced = image.broker(node.broker()).is_some_and(|broker| broker.fenced);
+            self.demoted = (is_fenced && members.voters.contains(&node)).then(|| node.broker());
             tracing::info!("metadata quorum: {what} broker {}", node.broker());
         }
     }
@@ -247,9 +252,14 @@ impl Running {
     fn submit(&mut self, request: Request, to: oneshot::Sender<Result<Reply, ErrorCode>>) {
         // The sender may be joining, and the next tick may be far off.
         self.plan_due |= self.idle_ticks() > 0;
-        // A permit would be checked against the old voters, but take effect with the new ones. Callers retry.
-        let is_premature =
-            matches!(request, Request::AskPermit(_)) && self.node.quorum.is_changing_membership();
+        // A permit or an unfencing would be checked against the old voters, but take effect with the new ones. Callers
+        // retry.
+        let is_premature = self.node.quorum.is_changing_membership()
+            && match &request {
+                Request::AskPermit(_) => true,
+                Request::BrokerHeartbeat(heartbeat) => self.demoted == Some(heartbeat.broker_id),
+                _ => false,
+            };
         if is_premature || !self.node.quorum.can_propose() {
             let _ = to.send(Err(ErrorCode::NotController));
             return;
