@@ -228,6 +228,23 @@ def test_a_cluster_that_stops_uploads_every_acknowledged_record_first(start_tier
     assert all(record.offset() in restored[record.partition()] for record in acknowledged)
 
 
+def test_brokers_with_a_permit_for_all_keep_leading_until_a_slow_bucket_has_everything(
+    start_tiered, bucket, proxied, bucket_proxy
+):
+    old = start_tiered(proxied | ON_REQUEST | {"broker.heartbeat.interval.ms": 100}, 3)
+    old.create("t", 1, 3)
+    upload(old)
+    at.write(old, "t", "a")
+    old.run("cluster permit all")
+    bucket_proxy.delay = 0.2
+    for broker in old.brokers.values():
+        broker.signal(signal.SIGTERM)
+    assert [broker.wait_exit() for broker in old.brokers.values()] == [0] * 3
+    new = start_tiered(bucket.settings() | BACKED_UP)
+    restore(new)
+    assert new.values("t") == ["a"]
+
+
 def test_a_rolling_restart_does_not_wait_for_the_bucket(start_tiered, proxied, bucket_proxy):
     cluster = start_tiered(proxied | BACKED_UP, 3)
     cluster.create("t")

@@ -97,7 +97,9 @@ impl Lifecycle {
         if !self.config.settings.get(broker_key!("controlled.shutdown.enable")) {
             return;
         }
-        self.is_leaving.store(true, Ordering::Release);
+        // A heartbeat that asks to leave gets the broker fenced, and the backup's last moment needs its leaders.
+        let image = self.metadata.image();
+        self.is_leaving.store(!(image.has_backups() && image.is_cluster_stopping()), Ordering::Release);
         let started = Instant::now();
         while started.elapsed() < HANDOVER_TIMEOUT {
             if self.metadata.image().is_cluster_stopping() {
