@@ -108,8 +108,20 @@ impl Tier {
         drop(image);
         if let Some(moment) = subject.load_latest(&*self.bucket, self.settings.backup_bytes).await? {
             *self.backup.published.lock() = Some((key, Arc::new(moment)));
+            self.keep_connections().await;
         }
         Ok(())
+    }
+
+    /// Any broker may have to take the last moment, when Kubernetes has deleted the names of the others.
+    async fn keep_connections(&self) {
+        let Ok(admin) = self.peers().await else { return };
+        let image = self.broker.metadata.image();
+        let active = image.data_brokers().filter(|broker| broker.is_active());
+        let ids: Vec<i32> = active.map(|broker| broker.id.0).collect();
+        let connect = async |id: i32| _ = within_timeout(admin.client().broker(id)).await;
+        let connecting: Vec<_> = ids.into_iter().map(connect).collect();
+        futures::future::join_all(connecting).await;
     }
 
     async fn peers(&self) -> Result<Admin, TierError> {

@@ -194,12 +194,6 @@ impl Tier {
             marked_topics(&image).filter_map(|id| image.topic(id)).flat_map(|topic| &topic.partitions);
         let leaders: BTreeSet<BrokerId> =
             leaders.map(|it| it.leader).filter(|leader| !leader.is_none()).collect();
-        if haste == Haste::Paced {
-            // They may lead by the last moment, when Kubernetes has deleted their names and only connections remain.
-            let others = image.data_brokers().filter(|it| it.is_active() && !leaders.contains(&it.id));
-            let others: Vec<BrokerId> = others.map(|broker| broker.id).collect();
-            let _ = self.ask_all(&others, PeerRequest::Look { hold_ms: 0 }).await;
-        }
         let brokers = Vec::from_iter(leaders);
         // No client waits for a moment that cannot succeed.
         let first = self.ask_all(&brokers, PeerRequest::Look { hold_ms: 0 }).await?;
