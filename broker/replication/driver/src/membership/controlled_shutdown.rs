@@ -14,9 +14,9 @@ use tokio::time::Instant;
 
 /// How long the other brokers have to take over the leaderships.
 const HANDOVER_TIMEOUT: Duration = Duration::from_secs(10);
-/// The interval and the timeout of the handshakes with which an isolated broker looks for the others.
 /// Brokers that are stopped together notice that within this time.
 const JOINT_STOP_TIME: Duration = Duration::from_secs(2);
+/// The interval and the timeout of the handshakes with which an isolated broker looks for the others.
 const PROBE_INTERVAL: Duration = Duration::from_secs(1);
 
 /// Whether the rest of the cluster keeps running.
@@ -98,8 +98,7 @@ impl Lifecycle {
             return;
         }
         // A heartbeat that asks to leave gets the broker fenced, and the backup's last moment needs its leaders.
-        let image = self.metadata.image();
-        self.is_leaving.store(!(image.has_backups() && image.is_cluster_stopping()), Ordering::Release);
+        self.is_leaving.store(!self.metadata.image().is_cluster_stopping(), Ordering::Release);
         let started = Instant::now();
         while started.elapsed() < HANDOVER_TIMEOUT {
             if self.metadata.image().is_cluster_stopping() {
