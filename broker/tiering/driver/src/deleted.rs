@@ -20,12 +20,15 @@ fn parse_id(id: &str) -> Result<TopicId, TierError> {
 }
 
 impl Tier {
+    fn deleted_retention_ms(&self) -> i64 {
+        let (key, config) = (broker_key!("ottla.backup.deleted.retention.ms"), &self.broker.config);
+        self.broker.metadata.image().broker_config(key, config.node_id, &config.static_settings)
+    }
+
     /// The latest deletion is last.
     pub fn deleted_topics(&self) -> Vec<DeletedTopic> {
         let (image, config) = (self.broker.metadata.image(), &self.broker.config);
-        let key = broker_key!("ottla.backup.deleted.retention.ms");
-        let retention_ms: i64 = image.broker_config(key, config.node_id, &config.static_settings);
-        let now = self.broker.clock.wall_ms();
+        let (retention_ms, now) = (self.deleted_retention_ms(), self.broker.clock.wall_ms());
         let [default_policy, default_limit] = ["cleanup.policy", "retention.ms"].map(|key| {
             image.topic_value("", key, config.node_id, &config.static_settings).unwrap_or_default()
         });
@@ -92,14 +95,16 @@ impl Tier {
         if self.rights().owner().is_none() || self.is_cleanup_paused() {
             return Ok(());
         }
-        let topics = self.deleted_topics();
-        let surplus = topics.len().saturating_sub(MAX_DELETED);
-        let now = self.broker.clock.wall_ms();
-        for (_, topic) in
-            topics.iter().enumerate().filter(|(index, topic)| *index < surplus || topic.expires_at <= now)
-        {
-            tracing::info!(topic = topic.name, "erasing a deleted topic from the bucket");
-            self.submit(TierCommand::Erase { topic_id: parse_id(&topic.id)? }).await?;
+        let image = self.broker.metadata.image();
+        let dated = image.deleted_tiers().filter(|(_, _, layout)| layout.time != 0);
+        let mut topics: Vec<_> = dated.map(|(id, _, layout)| (layout.time, id, &layout.name)).collect();
+        topics.sort_unstable();
+        let cutoff = self.broker.clock.wall_ms().saturating_sub(self.deleted_retention_ms());
+        let expired = topics.partition_point(|(time, ..)| *time <= cutoff);
+        topics.truncate(expired.max(topics.len().saturating_sub(MAX_DELETED)));
+        for (_, topic_id, name) in topics {
+            tracing::info!(topic = name, "erasing a deleted topic from the bucket");
+            self.submit(TierCommand::Erase { topic_id }).await?;
         }
         Ok(())
     }

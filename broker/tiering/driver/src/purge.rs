@@ -68,10 +68,9 @@ impl Tier {
             if self.check_purger().is_err() {
                 return Ok(());
             }
-            if self.empty_folder(tier).await? {
-                emptied.remove(&tier);
-            }
-            let has_stayed_empty = emptied.insert(tier, clock.now_ms()).is_some();
+            let was_emptied = emptied.remove(&tier).is_some();
+            let has_stayed_empty = !self.empty_folder(tier).await? && was_emptied;
+            emptied.insert(tier, clock.now_ms());
             // A broker that is cut off or paused may still believe that it leads.
             let has_absent_broker = self.broker.metadata.image().data_brokers().any(|broker| broker.fenced);
             if has_stayed_empty && !has_absent_broker {
