@@ -1,9 +1,13 @@
 """A deleted topic comes back from the backup."""
 
+import contextlib
+import itertools
 import json
 import time
+from concurrent.futures import ThreadPoolExecutor
 
 import pytest
+from confluent_kafka import KafkaException, Producer
 
 from harness import partitions as at
 from harness.backups import BACKED_UP, CLEANING, ON_REQUEST, lose, put, restore, table, upload
@@ -85,6 +89,34 @@ def test_a_purge_the_end_of_the_wait_and_opting_out_erase_the_records(start_tier
     assert cluster.values("private") == ["<private>"]
 
 
+def test_no_record_that_is_acknowledged_during_the_deletion_is_lost(start_tiered, bucket_dir):
+    cluster = start_tiered(bucket_dir.settings() | ON_REQUEST, 3)
+    cluster.create("t", 6, 3)
+    settings = {"bootstrap.servers": cluster.bootstrap, "message.timeout.ms": 3000, "allow.auto.create.topics": False}
+    producer, acknowledged = Producer(settings), []
+
+    def note(error, message):
+        if not error:
+            acknowledged.append(message.value().decode())
+
+    with ThreadPoolExecutor() as pool:
+        deletion = None
+        for number in itertools.count():
+            if deletion and deletion.done():
+                break
+            with contextlib.suppress(KafkaException):
+                producer.produce("t", str(number), partition=number % 6, on_delivery=note)
+            producer.poll(0.001)
+            if len(acknowledged) >= 100 and not deletion:
+                deletion = pool.submit(at.delete_topic, cluster, "t")
+        deletion.result()
+    producer.flush(10)
+    cluster.run("topic undelete t --as back")
+    cluster.wait_healthy()
+    restored = {value for partition in range(6) for value in cluster.values("back", partition)}
+    assert set(acknowledged) - restored == set()
+
+
 def test_a_deletion_waits_for_the_successor_of_a_crashed_leader(start_tiered, bucket_dir):
     cluster = start_tiered(bucket_dir.settings() | ON_REQUEST, 3)
     victim = 2 if cluster.controller() == 3 else 3
@@ -103,7 +135,8 @@ def test_a_topic_with_records_behind_an_open_transaction_is_deleted_only_without
         client.producer("p").write("t", "open")
         at.write(cluster, "t", "a")
         assert "lacks the last records of partition 0" in cluster.run("topic delete t --yes", status=1)
-        assert cluster.values("t") == ["open", "a"]
+        at.write(cluster, "t", "b")
+        assert cluster.values("t") == ["open", "a", "b"]
         at.configure(cluster, "t", {"ottla.backup.enable": "false"})
         cluster.run("topic delete t --yes")
     assert deleted(cluster) == []

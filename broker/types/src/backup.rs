@@ -120,8 +120,13 @@ pub enum PeerRequest {
         marks: Vec<Mark>,
         hurries: bool,
     },
-    /// Uploads what the broker leads of these topics, and returns the partitions that are complete after a few seconds.
+    /// Closes and uploads what the broker leads of these topics, which are about to be deleted. Returns the partitions
+    /// that are complete after a few seconds.
     Upload {
+        topics: Vec<TopicId>,
+    },
+    /// The deletion of these topics is given up.
+    Reopen {
         topics: Vec<TopicId>,
     },
     /// Fails unless the broker can use the bucket at this moment.

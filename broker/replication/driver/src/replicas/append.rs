@@ -63,6 +63,8 @@ pub enum ProduceFailed {
         "A volume is nearly full, and a queue keeps many records of this topic; see `ottla cluster health`."
     )]
     Backlog,
+    #[error("The topic is being deleted.")]
+    Closed,
     /// The batch would open a transaction that its coordinator has not confirmed.
     #[error("Unable to verify that the partition is part of the transaction: {cause}")]
     Unverified { code: ErrorCode, cause: ErrorCode },
@@ -76,8 +78,8 @@ impl ProduceFailed {
         match self {
             Self::Invalid(error) => error.code(),
             Self::Append(error) => error.code(),
-            // Producers retry this error, and so wait for the end of a promotion.
-            Self::Mirrored { state: MirrorState::Draining | MirrorState::Stopping, .. } => {
+            // Producers retry this error, and so wait for the end of a promotion or a deletion.
+            Self::Mirrored { state: MirrorState::Draining | MirrorState::Stopping, .. } | Self::Closed => {
                 ErrorCode::NotEnoughReplicas
             }
             Self::Mirrored { .. } | Self::ReadOnly => ErrorCode::PolicyViolation,
@@ -132,9 +134,14 @@ impl Partition {
         if is_fenced && !log.is_duplicate(batch.batch()) {
             return Err(ProduceFailed::ReadOnly);
         }
-        if !state.holds.admits(&log, batch.batch().bytes.len() as u64) && !log.is_duplicate(batch.batch()) {
-            log.record_rejected(&batch.batch().header, ProduceFailed::Backlog.code(), now.wall_ms);
-            return Err(ProduceFailed::Backlog);
+        let obstacle = if now.now_ms < state.tier.closed_until_ms {
+            Some(ProduceFailed::Closed)
+        } else {
+            (!state.holds.admits(&log, batch.batch().bytes.len() as u64)).then_some(ProduceFailed::Backlog)
+        };
+        if let Some(refusal) = obstacle.filter(|_| !log.is_duplicate(batch.batch())) {
+            log.record_rejected(&batch.batch().header, refusal.code(), now.wall_ms);
+            return Err(refusal);
         }
         let batches = std::slice::from_ref(batch.batch());
         let appended = log.append(batches, origin, verification, leader.leader_epoch(), now.wall_ms)?;

@@ -107,7 +107,7 @@ impl Partition {
         let mut state =
             self.lock_unless_hung().ok_or(ProduceFailed::Refused(ErrorCode::KafkaStorageError))?;
         LocalCopy::of(&state).filter(|it| it.continues(copy)).ok_or_else(changed)?;
-        if state.tier.is_backlogged && state.tier.id.is_some() {
+        if state.tier.is_backlogged && state.tier.id.is_some() || now.now_ms < state.tier.closed_until_ms {
             return Err(ProduceFailed::Refused(ErrorCode::ThrottlingQuotaExceeded));
         }
         let begins_with_reset =

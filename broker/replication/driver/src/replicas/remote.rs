@@ -34,6 +34,8 @@ pub struct TierState {
     /// Set while the topic is backed up. Compaction may act only on the records below this offset, which every later
     /// restore has too.
     pub compaction_limit: Option<Offset>,
+    /// The topic is about to be deleted, so the backup would miss any record that is accepted before this time.
+    pub closed_until_ms: u64,
     pub mark: PendingMark,
     pub hold: ComparisonHold,
     /// The steps by which a follower skips the records in the bucket.

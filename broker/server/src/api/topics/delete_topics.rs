@@ -91,8 +91,8 @@ async fn take_unsaved(context: &Context, topics: &mut Vec<TopicRef>) -> Vec<Dele
     let refusal = |topic: &TopicRef| {
         let message = format!(
             "The topic is not deleted, because the backup lacks the last records of partition {}. That partition \
-             needs a leader, no open transaction and a working bucket. Try again, or give up the backup of the topic \
-             by setting its ottla.backup.enable to false.",
+             needs a leader, no open transaction and a working bucket. Stop its transactional producers and try \
+             again, or give up the backup of the topic by setting its ottla.backup.enable to false.",
             unsaved.get(&id_of(topic)?)?
         );
         Some(result(context, topic, ErrorCode::PolicyViolation, Some(message)))

@@ -164,6 +164,7 @@ impl Tier {
             PeerRequest::Upload { topics } => {
                 return Ok(PeerResponse::Complete(self.upload_led(Some(&topics)).await));
             }
+            PeerRequest::Reopen { topics } => self.reopen(topics).await?,
             PeerRequest::CheckAccess {} => self.show_access().await?,
         }
         Ok(PeerResponse::Done {})

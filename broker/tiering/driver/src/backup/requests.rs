@@ -14,8 +14,10 @@ use std::sync::Arc;
 use std::time::Duration;
 use tokio::time::{Instant, sleep, timeout, timeout_at};
 
-/// A request for a moment, or for the deletion of a topic, is answered within this time, which is below the timeout of its client.
+/// A request for a moment or a deletion is answered within this time, which is below the timeout of its client.
 const PATIENCE: Duration = Duration::from_secs(18);
+/// A topic that is about to be deleted refuses writes for this long, unless the deletion is given up earlier.
+const CLOSED_MS: u64 = 45_000;
 /// A moment that has failed is tried again for this long, since leaders may just have changed.
 const RETRY_TIME: Duration = Duration::from_secs(4);
 /// The last moment can wait for a transaction whose producer is no longer served.
@@ -27,22 +29,24 @@ const POLL_INTERVAL: Duration = Duration::from_millis(25);
 /// More do not fit into a request.
 const MAX_TOPICS: usize = 1_000;
 
+type Leaders = BTreeMap<TopicIdPartition, BrokerId>;
+
 impl Tier {
     /// Makes the present the moment to which a restore returns. Another broker passes the request to the first one.
     pub async fn upload_all(self: &Arc<Self>, is_final: bool) -> Result<Uploaded, TierError> {
         if !self.broker.metadata.image().has_backups() {
             return Err(TierError::unavailable("no topic is backed up; see ottla.backup.enable"));
         }
-        match self.first_broker().filter(|first| *first != self.broker.config.node_id) {
+        match self.other_taker() {
             Some(first) => {
-                self.peers().await?.upload_all_at(first.0, is_final).await.map_err(|error| match error {
-                    ClientError::Refused { .. } => TierError::unavailable(error),
-                    _ if is_final => TierError::Fenced,
-                    _ => TierError::unavailable(error),
-                })
+                self.peers().await?.upload_all_at(first.0, is_final).await.map_err(TierError::unavailable)
             }
             None => self.take_now(is_final).await,
         }
+    }
+
+    fn other_taker(&self) -> Option<BrokerId> {
+        self.first_broker().filter(|first| *first != self.broker.config.node_id)
     }
 
     async fn take_now(self: &Arc<Self>, is_final: bool) -> Result<Uploaded, TierError> {
@@ -106,72 +110,101 @@ impl Tier {
             if !self.broker.metadata.confirm(QUORUM_TIMEOUT).await {
                 return Err("the cluster has no controller".to_owned());
             }
-            match self.upload_all(true).await {
-                Ok(Uploaded::Until(_)) => Ok(()),
-                Ok(Uploaded::Waiting(cause)) => Err(cause),
-                // The first broker is stopping too, and takes the moment unasked.
-                Err(TierError::Fenced) => future::pending().await,
-                Err(error) => Err(error.to_string()),
+            let uploaded = match self.other_taker() {
+                None => self.take_now(true).await.map_err(|error| error.to_string())?,
+                Some(first) => {
+                    let peers = self.peers().await.map_err(|error| error.to_string())?;
+                    match peers.upload_all_at(first.0, true).await {
+                        Ok(uploaded) => uploaded,
+                        Err(error @ ClientError::Refused { .. }) => return Err(error.to_string()),
+                        // The first broker is stopping too, and takes the moment unasked.
+                        Err(_) => future::pending().await,
+                    }
+                }
+            };
+            match uploaded {
+                Uploaded::Until(_) => Ok(()),
+                Uploaded::Waiting(cause) => Err(cause),
             }
         };
         // Without a moment, `ottla cluster restore --latest` still finds the records.
         future::join(take, self.upload_led(None)).await.0
     }
 
-    /// Uploads the last records of topics that are about to be deleted. Returns a partition of each topic whose
-    /// undeletion would still lack some. A cluster that only reads its bucket promises no undeletion.
+    /// Closes topics that are about to be deleted, and uploads their last records. Returns a partition of each topic
+    /// whose undeletion would still lack some. A cluster that only reads its bucket promises no undeletion.
     pub async fn upload_before_deletion(self: &Arc<Self>, topics: Vec<TopicId>) -> BTreeMap<TopicId, i32> {
-        let image = self.broker.metadata.image();
-        let topics = topics.into_iter().filter(|id| image.is_backed_up(*id)).filter_map(|id| image.topic(id));
-        let mut waiting = BTreeSet::new();
-        for topic in topics {
-            let partitions = 0..topic.partitions.len() as i32;
-            waiting.extend(partitions.map(|partition| TopicIdPartition { topic_id: topic.id, partition }));
-        }
-        if waiting.is_empty() {
+        let mut complete = Leaders::new();
+        if self.unsaved(&topics, &complete).is_empty() {
             return BTreeMap::new();
         }
         let upload = async {
             loop {
-                for id in self.ask_for_uploads(&waiting).await {
-                    waiting.remove(&id);
-                }
-                let image = self.broker.metadata.image();
-                let only_reads = matches!(self.rights(), Rights::ReadOnly(_));
-                waiting.retain(|id| image.is_backed_up(id.topic_id) && !only_reads);
-                if waiting.is_empty() {
+                let unsaved = self.unsaved(&topics, &complete);
+                complete.extend(self.ask_leaders_of(&unsaved, |topics| PeerRequest::Upload { topics }).await);
+                if self.unsaved(&topics, &complete).is_empty() {
                     return;
                 }
                 sleep(4 * POLL_INTERVAL).await;
             }
         };
         let _ = timeout(PATIENCE, future::join(upload, self.date_deletions())).await;
-        waiting.into_iter().map(|id| (id.topic_id, id.partition)).collect()
+        let unsaved = self.unsaved(&topics, &complete).into_keys();
+        let refused: BTreeMap<TopicId, i32> = unsaved.map(|id| (id.topic_id, id.partition)).collect();
+        let closed = self.unsaved(&Vec::from_iter(refused.keys().copied()), &Leaders::new());
+        let reopen = self.ask_leaders_of(&closed, |topics| PeerRequest::Reopen { topics });
+        let _ = timeout(QUORUM_TIMEOUT, reopen).await;
+        refused
     }
 
-    /// Returns the partitions whose present leaders have uploaded all their records.
-    async fn ask_for_uploads(self: &Arc<Self>, ids: &BTreeSet<TopicIdPartition>) -> Vec<TopicIdPartition> {
+    /// The partitions of `topics` that are backed up, except those that their present leader has completed.
+    fn unsaved(&self, topics: &[TopicId], complete: &Leaders) -> Leaders {
+        if matches!(self.rights(), Rights::ReadOnly(_)) {
+            return Leaders::new();
+        }
         let image = self.broker.metadata.image();
-        let leader_of = |id: TopicIdPartition| Some(image.partition(id)?.leader).filter(|it| !it.is_none());
+        let topics = topics.iter().filter(|id| image.is_backed_up(**id)).filter_map(|id| image.topic(*id));
+        let partitions = topics.flat_map(|topic| {
+            let id = |partition| TopicIdPartition { topic_id: topic.id, partition };
+            (0..).zip(&topic.partitions).map(move |(number, partition)| (id(number), partition.leader))
+        });
+        partitions.filter(|(id, leader)| complete.get(id) != Some(leader)).collect()
+    }
+
+    /// Sends each leader a request about its topics. Returns the partitions that they report as complete.
+    async fn ask_leaders_of(
+        self: &Arc<Self>,
+        partitions: &Leaders,
+        request: fn(Vec<TopicId>) -> PeerRequest,
+    ) -> Leaders {
         let mut by_leader: BTreeMap<BrokerId, BTreeSet<TopicId>> = BTreeMap::new();
-        for id in ids {
-            if let Some(leader) = leader_of(*id) {
-                by_leader.entry(leader).or_default().insert(id.topic_id);
-            }
+        for (id, leader) in partitions.iter().filter(|(_, leader)| !leader.is_none()) {
+            by_leader.entry(*leader).or_default().insert(id.topic_id);
         }
         let ask = async |(leader, topics): (BrokerId, BTreeSet<TopicId>)| {
-            let request = PeerRequest::Upload { topics: topics.into_iter().take(MAX_TOPICS).collect() };
+            let request = request(topics.into_iter().take(MAX_TOPICS).collect());
             let answer = timeout(DELETION_PATIENCE + QUORUM_TIMEOUT, self.direct(leader, request)).await;
-            let Ok(Ok(PeerResponse::Complete(mut complete))) = answer else { return Vec::new() };
-            complete.retain(|id| leader_of(*id) == Some(leader));
-            complete
+            let Ok(Ok(PeerResponse::Complete(complete))) = answer else { return Vec::new() };
+            complete.into_iter().map(|id| (id, leader)).collect()
         };
         let asked: Vec<_> = by_leader.into_iter().map(ask).collect();
-        future::join_all(asked).await.concat()
+        future::join_all(asked).await.into_iter().flatten().collect()
     }
 
-    /// Uploads the records that this broker leads of `topics`, or of all that are backed up. Returns the partitions for
-    /// which that has succeeded in time.
+    pub(super) async fn reopen(self: &Arc<Self>, topics: Vec<TopicId>) -> Result<(), TierError> {
+        let tier = self.clone();
+        blocking(move || {
+            let topics = topics.into_iter().filter_map(|id| tier.broker.replicas.topic_by_id(id));
+            for replica in topics.flat_map(|topic| topic.partitions()) {
+                replica.lock_unless_hung().into_iter().for_each(|mut state| state.tier.closed_until_ms = 0);
+            }
+            Ok(())
+        })
+        .await
+    }
+
+    /// Uploads the records that this broker leads of `topics`, which it closes, or of all that are backed up. Returns
+    /// the partitions for which that has succeeded in time.
     pub(super) async fn upload_led(self: &Arc<Self>, topics: Option<&[TopicId]>) -> Vec<TopicIdPartition> {
         let image = self.broker.metadata.image();
         let is_wanted =
@@ -180,12 +213,13 @@ impl Tier {
         let mut waiting: Vec<(Arc<Partition>, Option<Offset>)> =
             replicas.map(|replica| (replica, None)).collect();
         let (deadline, mut complete) = (Instant::now() + DELETION_PATIENCE, Vec::new());
+        let closed_until_ms = topics.map_or(0, |_| self.broker.clock.now_ms() + CLOSED_MS);
         loop {
             let tier = self.clone();
             let checked = blocking(move || {
                 let mut done = Vec::new();
                 waiting.retain_mut(|(replica, end_offset)| {
-                    let is_done = tier.hasten(replica, end_offset);
+                    let is_done = tier.hasten(replica, end_offset, closed_until_ms);
                     done.extend((is_done == Some(true)).then_some(replica.id));
                     is_done == Some(false)
                 });
@@ -203,8 +237,16 @@ impl Tier {
     }
 
     /// Returns whether a leader has uploaded its records below `end_offset`, which the first call sets.
-    fn hasten(&self, replica: &Arc<Partition>, end_offset: &mut Option<Offset>) -> Option<bool> {
-        let state = replica.lock_unless_hung().filter(|state| state.leader().is_ok())?;
+    fn hasten(
+        &self,
+        replica: &Arc<Partition>,
+        end_offset: &mut Option<Offset>,
+        closed_until_ms: u64,
+    ) -> Option<bool> {
+        let mut state = replica.lock_unless_hung().filter(|state| state.leader().is_ok())?;
+        if end_offset.is_none() {
+            state.tier.closed_until_ms = state.tier.closed_until_ms.max(closed_until_ms);
+        }
         let mut local = lock_log(&state.log).ok()?;
         let end_offset = *end_offset.get_or_insert_with(|| local.log_end_offset());
         if local.log_start_offset() >= end_offset {

@@ -194,6 +194,7 @@ fn failed(index: i32, code: ErrorCode, error: Option<&ProduceFailed>) -> Partiti
         Some(
             other @ (ProduceFailed::Append(_)
             | ProduceFailed::Backlog
+            | ProduceFailed::Closed
             | ProduceFailed::InternalTopic(_)
             | ProduceFailed::Mirrored { .. }
             | ProduceFailed::ReadOnly
