@@ -40,6 +40,7 @@ RESTORE_OF_APPLICATIONS=test_cluster_backup_applications.py
 REGISTRY_TEST=test_security_ecosystem.py::test_the_registry_keeps_a_schema_across_a_restart
 MOVE_BY_GUIDE=test_cluster_mirror_applications.py
 MOVE_BY_RESOURCE=test_mirror_applications.py
+RESTORE_BY_RESOURCE=test_backup_applications.py
 
 step_clients-long() {
   run_clients --all -m long --ignore-glob='*_flink.py' --ignore-glob='*_upstream.py' --deselect "$REGISTRY_TEST" \
@@ -62,7 +63,8 @@ step_soak() { OTTLA_PROFILE=${OTTLA_PROFILE:-release} run_pytest clients --all -
 step_registry() {
   local status=0
   run_clients --all "$REGISTRY_TEST" "$MOVE_BY_GUIDE" "$RESTORE_OF_APPLICATIONS" || status=$?
-  tests/kubernetes/run --all -- "$MOVE_BY_RESOURCE" ${PYTEST_ARGS[@]+"${PYTEST_ARGS[@]}"} || status=$?
+  tests/kubernetes/run --all -- "$MOVE_BY_RESOURCE" "$RESTORE_BY_RESOURCE" ${PYTEST_ARGS[@]+"${PYTEST_ARGS[@]}"} ||
+    status=$?
   return "$status"
 }
 
@@ -73,7 +75,8 @@ step_upstream() { run_clients --all test_cluster_transactions_upstream.py test_c
 step_sasl-ssl() { OTTLA_TEST_SECURITY=SASL_SSL run_clients; }
 
 step_kubernetes-long() {
-  tests/kubernetes/run --all -- -m long --ignore "$MOVE_BY_RESOURCE" ${PYTEST_ARGS[@]+"${PYTEST_ARGS[@]}"}
+  tests/kubernetes/run --all -- -m long --ignore "$MOVE_BY_RESOURCE" --ignore "$RESTORE_BY_RESOURCE" \
+    ${PYTEST_ARGS[@]+"${PYTEST_ARGS[@]}"}
 }
 
 # Builds the image that users get, and installs the chart with it.
