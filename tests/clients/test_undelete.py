@@ -167,3 +167,39 @@ def test_a_purge_is_refused_before_the_deletion_or_outlasts_a_restore(start_tier
     new = start_tiered(bucket_dir.settings() | BACKED_UP)
     plan = restore(new)
     assert ([topic["name"] for topic in plan["topics"]], plan["warnings"], deleted(new)) == (["kept"], [], [])
+
+
+@pytest.mark.parametrize("first", [3, 5])
+def test_records_that_were_deleted_before_their_topic_stay_deleted(start_tiered, bucket_dir, first):
+    cluster = start_tiered(bucket_dir.settings() | ON_REQUEST)
+    cluster.create("t", 1, 1)
+    at.write(cluster, "t", numbered(0, 5))
+    upload(cluster)
+    at.delete_records(cluster, "t", first)
+    at.delete_topic(cluster, "t")
+    cluster.run("topic undelete t")
+    at.write(cluster, "t", numbered(5, 6))
+    assert cluster.run("consume t --from-beginning --until-end --quiet").split() == numbered(first, 6)
+
+
+@pytest.mark.parametrize("lost", "abc")
+def test_a_compacted_topic_with_a_damaged_object_waits_until_that_loss_is_accepted(start_tiered, bucket_dir, lost):
+    cluster = start_tiered(bucket_dir.settings() | ON_REQUEST)
+    cluster.create("t", 1, 1, {"cleanup.policy": "compact"})
+    for key in "abc":
+        put(cluster, "t", **{key: f"<{key}>"})
+        upload(cluster)
+    at.delete_topic(cluster, "t")
+    cluster.create("other", 1, 1)
+    upload(cluster)
+    [damaged] = [path for path in bucket_dir.files("/objects/") if f"<{lost}>".encode() in path.read_bytes()]
+    damaged.write_bytes(damaged.read_bytes().replace(f"<{lost}>".encode(), b"<x>"))
+    assert "the deleted topic t" in cluster.run("cluster verify-backup", status=1, stream="stdout")
+
+    cluster.run("topic undelete t --wait 0", status=1)
+    eventually(lambda: "unclean.leader.election.enable=true" in cluster.run("cluster health", status=1, stream="stdout"))
+    at.configure(cluster, "t", {"unclean.leader.election.enable": "true"})
+    put(cluster, "t", d="<d>")
+    assert table(cluster, "t") == {key: f"<{key}>" for key in "abcd" if key != lost}
+    upload(cluster)
+    eventually(lambda: cluster.run("cluster verify-backup"))

@@ -81,3 +81,25 @@ fn only_the_owner_begins_a_moment_once_and_the_published_one_never_goes_back() {
         assert_eq!(controller.image().moments().published, 2);
     }
 }
+
+#[test]
+fn opting_out_keeps_the_copy_of_a_compacted_topic_until_every_leader_has_downloaded_it() {
+    let mut controller = with_bucket(cluster(0));
+    let settings = [(ENABLE, "true"), ("cleanup.policy", "compact")];
+    let topic_id = create(&mut controller, "t", &[&[1], &[1]], &settings)[0].topic_id;
+    controller.handle(0, Request::DeleteTopics { topics: vec![TopicRef::Id(topic_id)] });
+    assert!(run(
+        &mut controller,
+        TierCommand::Undelete { topic_id, name: "t".to_owned(), retention_ms: None }
+    ));
+    assert_eq!(set(&mut controller, "false"), ErrorCode::None);
+    for partition in 0..2 {
+        assert!(controller.image().retired_tiers().is_empty());
+        let id = ottla_types::TopicIdPartition { topic_id: topic_id.after_undeletion(), partition };
+        let leader_epoch = controller.image().partition(id).unwrap().leader_epoch;
+        assert!(run(&mut controller, TierCommand::Resumed { id, leader_epoch }));
+        controller
+            .handle(1_000 * (partition as u64 + 1), Request::BrokerHeartbeat(heartbeat(&controller, 1)));
+    }
+    assert_eq!(controller.image().retired_tiers().len(), 1);
+}

@@ -70,6 +70,12 @@ impl Controller {
         if is_wanted == image.is_backed_up(topic) || is_wanted && image.broker_without_bucket().is_some() {
             return;
         }
+        // The folder may have the only copy of what such a leader lacks. A later review ends the backup.
+        let is_downloading =
+            image.topic(topic).is_some_and(|topic| topic.partitions.iter().any(|it| it.recovering));
+        if is_downloading && image.folder_of(topic).is_some_and(|tier| tier.kind() == FolderKind::Copy) {
+            return;
+        }
         let backed_up_since = is_wanted.then(|| if is_new { 0 } else { image.offset() + 1 });
         match image.folder_of(topic).cloned() {
             Some(tier) if !is_wanted && tier.kind() == FolderKind::Copy => draft.retire_folder(topic, &tier),

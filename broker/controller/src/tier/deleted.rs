@@ -13,8 +13,8 @@ impl Controller {
     /// Precedes the removal of a topic.
     pub(crate) fn keep_deleted(&self, draft: &mut Draft, id: TopicId) {
         let image = &draft.image;
-        let Some((topic, tier)) = image.topic(id).zip(image.folder_of(id)).filter(|_| image.is_backed_up(id))
-        else {
+        let is_kept = image.outlasts_deletion(id, &self.config.file);
+        let Some((topic, tier)) = image.topic(id).zip(image.folder_of(id)).filter(|_| is_kept) else {
             return;
         };
         let mut settings = image.config(&ConfigResource::topic(&*topic.name)).cloned().unwrap_or_default();

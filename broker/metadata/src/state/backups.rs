@@ -71,6 +71,12 @@ impl Image {
         self.folder_of(topic).is_some_and(|tier| tier.backed_up_since.is_some())
     }
 
+    /// True if the bucket would keep the topic after its deletion. One that has opted out may still be backed up.
+    #[must_use]
+    pub fn outlasts_deletion(&self, id: TopicId, file: &StaticSettings) -> bool {
+        self.is_backed_up(id) && self.topic(id).is_some_and(|topic| self.wants_backup(&topic.name, file))
+    }
+
     #[must_use]
     pub fn has_backups(&self) -> bool {
         self.tiered_topics().any(|topic| self.is_backed_up(topic))

@@ -12,7 +12,10 @@ use std::sync::Arc;
 impl Tier {
     /// The descriptions from the supervisor's latest visits. This locks no replica.
     pub(super) fn led_partitions(&self) -> Vec<TieredPartition> {
-        self.all_logs().iter().filter_map(|log| log.status.lock().led.clone()).collect()
+        // The name of a deleted topic may be in use again before the next visit.
+        let image = self.broker.metadata.image();
+        let logs = self.all_logs().into_iter().filter(|log| image.topic(log.replica.id.topic_id).is_some());
+        logs.filter_map(|log| log.status.lock().led.clone()).collect()
     }
 
     /// The partitions that the broker leads at this moment, of one topic or of all.

@@ -3,7 +3,7 @@
 use super::remote_log::RemoteLog;
 use super::{Tier, UPLOADS, blocking};
 use bytes::Bytes;
-use futures::{StreamExt, TryStreamExt, stream};
+use futures::{StreamExt, stream};
 use ottla_bucket::TierError;
 use ottla_bucket::manifest::{Entry, Manifest};
 use ottla_metadata::record::FolderKind;
@@ -11,17 +11,48 @@ use ottla_records::split;
 use ottla_replication::replicas::Role;
 use ottla_replication::replicas::remote::Stamp;
 use ottla_types::backup::Cut;
-use ottla_types::{Offset, TimestampMs};
+use ottla_types::{Offset, TimestampMs, topic_key};
 use std::ops::Range;
 use std::sync::Arc;
 
 const CONCURRENT_DOWNLOADS: usize = 8;
+const DAMAGE_ADVICE: &str = "the partition serves once that object is put back, or without its records if the \
+                             topic has unclean.leader.election.enable=true";
 
 impl Tier {
     /// True if the replicas have all of the topic's records on their disks.
     pub(super) fn is_copy(&self, log: &RemoteLog) -> bool {
         let image = self.broker.metadata.image();
         image.folder_of(log.replica.id.topic_id).is_some_and(|folder| folder.kind() == FolderKind::Copy)
+    }
+
+    /// True if the owner of a copy prefers a partition that lacks the records of damaged objects to one that waits.
+    pub(super) fn skips_damage(&self, log: &RemoteLog) -> bool {
+        let (config, key) = (&self.broker.config, topic_key!("unclean.leader.election.enable"));
+        self.is_copy(log)
+            && self.broker.metadata.image().topic_config(
+                &log.replica.topic,
+                key,
+                config.node_id,
+                &config.static_settings,
+            )
+    }
+
+    /// Lets `manifest` end with an intact object, since a log cannot end with a gap.
+    pub(super) async fn drop_damaged_end(
+        &self,
+        log: &RemoteLog,
+        manifest: &mut Manifest,
+    ) -> Result<(), TierError> {
+        while let Some(last) = self.pages(log).object_at(manifest, manifest.end_offset - 1).await? {
+            match log.folder.download(&last).finish().await {
+                Err(damage @ TierError::Damaged(_)) => log.note_damage(last.base_offset, &damage),
+                checked => return checked.map(drop),
+            }
+            let start_offset = manifest.start_offset;
+            manifest.narrow_to(start_offset..last.base_offset.max(start_offset), self.pages(log)).await?;
+        }
+        Ok(())
     }
 
     /// The moment to which the partition was restored, if `manifest` is still that of the source.
@@ -55,12 +86,21 @@ impl Tier {
             let folder = folder.clone();
             async move {
                 let memory = self.fill_memory.acquire_many(entry.data_bytes.min(max_bytes) as u32).await;
-                let (batches, _) = folder.read_whole(&entry).await?;
-                Ok::<_, TierError>((entry, batches, memory))
+                (entry, folder.read_whole(&entry).await, memory)
             }
         };
         let mut downloads = stream::iter(objects).map(download).buffered(CONCURRENT_DOWNLOADS).boxed();
-        while let Some((entry, batches, _memory)) = downloads.try_next().await? {
+        while let Some((entry, downloaded, _memory)) = downloads.next().await {
+            let batches = match downloaded {
+                Err(damage @ TierError::Damaged(_)) if self.skips_damage(&log) => {
+                    log.note_damage(entry.base_offset, &damage);
+                    continue;
+                }
+                Err(TierError::Damaged(defect)) if self.is_copy(&log) => {
+                    return Err(TierError::Damaged(format!("{defect}; {DAMAGE_ADVICE}")));
+                }
+                downloaded => downloaded?.0,
+            };
             let (filled, now, end_offset) = (log.clone(), self.broker.clock.wall_ms(), manifest.end_offset);
             let stamp = blocking(move || {
                 let batches = batches_at(&batches, offset.max(entry.base_offset)..entry.end_offset)?;

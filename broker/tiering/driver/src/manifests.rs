@@ -7,6 +7,7 @@ use ottla_bucket::names::{self, Folder};
 use ottla_bucket::object::Footer;
 use ottla_bucket::{Bucket, TierError, collect, damage};
 use ottla_metadata::Image;
+use ottla_metadata::record::TopicTier;
 use ottla_types::{TopicId, TopicIdPartition};
 use std::collections::BTreeSet;
 use std::sync::Arc;
@@ -140,7 +141,24 @@ pub(super) fn load_manifests(
     image: &Image,
     depth: Depth,
 ) -> BoxStream<'static, Result<StoredPartition, TierError>> {
-    let partitions = list_partitions(bucket, root, image);
+    load_all(list_partitions(bucket, root, present_topics(image)), depth)
+}
+
+/// Like [`load_manifests`], for the topics that can be undeleted.
+pub(super) fn load_deleted_manifests(
+    bucket: Arc<dyn Bucket>,
+    root: &str,
+    image: &Image,
+    depth: Depth,
+) -> BoxStream<'static, Result<StoredPartition, TierError>> {
+    let topics = image.deleted_tiers();
+    let topics = topics.map(|(id, tier, layout)| {
+        (id, format!("the deleted topic {}", layout.name), layout.partitions, &**tier)
+    });
+    load_all(list_partitions(bucket, root, topics), depth)
+}
+
+fn load_all(partitions: Partitions, depth: Depth) -> BoxStream<'static, Result<StoredPartition, TierError>> {
     partitions
         .map_ok(move |(topic, partition)| topic.load(partition, depth))
         .try_buffered(CONCURRENT_REQUESTS)
@@ -153,7 +171,7 @@ pub(super) async fn unknown_partition(
     root: &str,
     image: &Image,
 ) -> Result<Option<String>, TierError> {
-    let mut partitions = list_partitions(bucket, root, image);
+    let mut partitions = list_partitions(bucket, root, present_topics(image));
     while let Some((topic, partition)) = partitions.try_next().await? {
         if partition >= topic.known_partitions {
             return Ok(Some(format!("{}-{partition}", topic.name)));
@@ -186,25 +204,25 @@ pub(super) async fn untiered_folders(
     Ok(untiered)
 }
 
-fn list_partitions(
+/// A topic's id, name, number of partitions and folder.
+type Layout<'a> = (TopicId, String, i32, &'a TopicTier);
+type Partitions = BoxStream<'static, Result<(TieredTopic, i32), TierError>>;
+
+fn present_topics(image: &Image) -> impl Iterator<Item = Layout<'_>> {
+    image.topics().values().filter_map(|topic| {
+        Some((topic.id, topic.name.to_string(), topic.partitions.len() as i32, &**image.folder_of(topic.id)?))
+    })
+}
+
+fn list_partitions<'a>(
     bucket: Arc<dyn Bucket>,
     root: &str,
-    image: &Image,
-) -> BoxStream<'static, Result<(TieredTopic, i32), TierError>> {
+    layouts: impl Iterator<Item = Layout<'a>>,
+) -> Partitions {
     let mut topics = Vec::new();
-    for topic in image.topics().values() {
-        let Some((folder_topic_id, tier_id)) = image.folder_of(topic.id).map(|tier| tier.folder()) else {
-            continue;
-        };
-        topics.push(TieredTopic {
-            bucket: bucket.clone(),
-            root: root.to_owned(),
-            name: topic.name.to_string(),
-            id: topic.id,
-            folder_topic_id,
-            tier_id,
-            known_partitions: topic.partitions.len() as i32,
-        });
+    for (id, name, known_partitions, tier) in layouts {
+        let ((folder_topic_id, tier_id), bucket, root) = (tier.folder(), bucket.clone(), root.to_owned());
+        topics.push(TieredTopic { bucket, root, name, id, folder_topic_id, tier_id, known_partitions });
     }
     let listed = stream::iter(topics).map(TieredTopic::partitions).buffered(CONCURRENT_REQUESTS);
     listed.map_ok(|partitions| stream::iter(partitions).map(Ok)).try_flatten().boxed()

@@ -1,6 +1,8 @@
 //! Reads from the bucket what a restore would bring back. This changes nothing.
 
-use super::manifests::{CONCURRENT_REQUESTS, Depth, load_manifests, untiered_folders};
+use super::manifests::{
+    CONCURRENT_REQUESTS, Depth, load_deleted_manifests, load_manifests, untiered_folders,
+};
 use super::restore_extent::Found;
 use super::{Tier, blocking};
 use futures::{StreamExt, TryStreamExt, future, stream};
@@ -100,7 +102,13 @@ impl Tier {
             let moment = moment.as_ref().filter(|moment| !request.latest && moment.covers(topic_id, since));
             found.add(reports.get(&partition.id), moment, partition);
         }
-        let Found { topics, uploads, damaged, set_back, incomplete } = found;
+        let Found { topics, uploads, mut damaged, set_back, incomplete } = found;
+        if depth == Depth::All {
+            let deleted = load_deleted_manifests(self.bucket.clone(), root, &backup, depth);
+            let defects: Vec<_> =
+                deleted.try_filter_map(|partition| future::ok(partition.damage)).try_collect().await?;
+            damaged.extend(defects);
+        }
         let groups = self.count_groups(root, &backup, uploads.coordinator_objects.as_deref()).await?;
 
         let now = self.broker.clock.wall_ms();

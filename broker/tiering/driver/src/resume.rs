@@ -122,6 +122,9 @@ impl Tier {
             manifest.narrow_to(cut.start_offset..cut.end_offset, self.pages(&log)).await?;
         }
         let local = log.local()?;
+        if self.skips_damage(&log) && manifest.history().is_ahead_of(&local.history) {
+            self.drop_damaged_end(&log, &mut manifest).await?;
+        }
         // An earlier attempt may have crashed before the log had its epochs and producers.
         let is_unfinished = local.local_start_offset == manifest.end_offset
             && local.history.end_offset == manifest.end_offset

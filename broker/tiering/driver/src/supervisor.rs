@@ -150,7 +150,12 @@ impl Tier {
             tracing::warn!(replica = %job.log.replica, %error, suppressed, "tiered storage has failed for a partition; retrying");
         }
         let now_ms = self.broker.clock.now_ms();
-        let mut status = job.log.status.lock();
+        // A replica that has emptied its log to resume has another remote log, which takes over the failures.
+        let successor = self.logs.lock().get(&job.log.replica.id).cloned();
+        let log = successor.filter(|_| matches!(job.task, Task::Resume)).unwrap_or_else(|| job.log.clone());
+        let earlier = job.log.status.lock().failure.clone();
+        let mut status = log.status.lock();
+        status.failure = earlier;
         status.failure.record(now_ms, &result);
         status.retry_ms = now_ms + status.failure.pause_ms(now_ms);
         if matches!(job.task, Task::Lead(Duties { has_turn: true, .. })) {

@@ -79,7 +79,7 @@ impl Tier {
         state.tier.only_reads_bucket = matches!(rights, Rights::ReadOnly(_));
         state.tier.is_backlogged =
             ready.is_volume_tight && settings.uploads && bytes > self.settings.object_bytes;
-        protect_moment(replica, visit, &mut state.tier, &mut status);
+        protect_moment(replica, visit, &mut state.tier, &mut status, now_ms);
         status.led = self.describe_led(replica, state, &local, &mut status, remote_bytes);
 
         let has_suspicion = status.suspect_offset.is_some() && rights.owner().is_some();
@@ -184,11 +184,18 @@ impl Tier {
 }
 
 /// Keeps compaction and the trimming of the bucket from changing what a restore would return.
-fn protect_moment(replica: &Partition, visit: &Visit<'_>, tier: &mut TierState, status: &mut Status) {
+fn protect_moment(
+    replica: &Partition,
+    visit: &Visit<'_>,
+    tier: &mut TierState,
+    status: &mut Status,
+    now_ms: u64,
+) {
     status.protected_offset = None;
     let Some(limit) = &mut tier.compaction_limit else { return };
     let cut = visit.moment.map(|moment| moment.cut(replica.id)).unwrap_or_default();
-    status.protected_offset = Some(cut.start_offset);
+    // A restore does not return a topic that is deleted by then.
+    status.protected_offset = (now_ms >= tier.closed_until_ms).then_some(cut.start_offset);
     *limit = if status.is_rewriting { 0 } else { cut.stable_offset() };
     fail_point!("backup-compacts-beyond-its-moment", *limit = Offset::MAX);
 }

@@ -163,7 +163,10 @@ impl Tier {
             return Leaders::new();
         }
         let image = self.broker.metadata.image();
-        let topics = topics.iter().filter(|id| image.is_backed_up(**id)).filter_map(|id| image.topic(*id));
+        let topics = topics
+            .iter()
+            .filter(|id| image.outlasts_deletion(**id, &self.broker.config.static_settings))
+            .filter_map(|id| image.topic(*id));
         let partitions = topics.flat_map(|topic| {
             let id = |partition| TopicIdPartition { topic_id: topic.id, partition };
             (0..).zip(&topic.partitions).map(move |(number, partition)| (id(number), partition.leader))
@@ -249,15 +252,22 @@ impl Tier {
         }
         let mut local = lock_log(&state.log).ok()?;
         let end_offset = *end_offset.get_or_insert_with(|| local.log_end_offset());
-        if local.log_start_offset() >= end_offset {
+        if end_offset == 0 {
             return Some(true);
         }
         let stable_offset = local.last_stable_offset(state.high_watermark());
         let log = self.current_log(replica, &state, &local)?;
         let mut status = log.status.lock();
-        let uploaded_offset = local.tiered_end_offset().max(status.exhausted_offset);
+        let start_offset = local.log_start_offset();
+        let uploaded_offset = local.tiered_end_offset().max(status.exhausted_offset).max(start_offset);
         status.has_turn |= uploaded_offset < end_offset.min(stable_offset);
-        Some(uploaded_offset >= end_offset)
+        // An undeletion returns all that the manifest lists, so that must not include deleted records.
+        let listed_offset = status.written.as_ref().map_or(0, |written| written.start_offset);
+        let must_trim = closed_until_ms > 0 && listed_offset < start_offset;
+        if must_trim {
+            status.next_round_ms = 0;
+        }
+        Some(uploaded_offset >= end_offset && !must_trim)
     }
 
     /// Lets the pending moment first upload the records that a client wants to delete, which end at these offsets. An

@@ -5,6 +5,7 @@ use crate::within_timeout;
 use ottla_bucket::TierError;
 use ottla_bucket::collect::Loss;
 use ottla_bucket::manifest::{Entry, Manifest};
+use ottla_metadata::record::FolderKind;
 use ottla_types::{BrokerId, Offset};
 
 impl Leader<'_> {
@@ -75,6 +76,10 @@ impl Leader<'_> {
         }
         let id = self.log.replica.id;
         let image = self.tier.broker.metadata.image();
+        // No replica has ever had the records that a restore or an undeletion has left in the bucket.
+        if image.folder_of(id.topic_id)?.kind() == FolderKind::RestoredCopy {
+            return None;
+        }
         let mut followers = image.partition(id)?.replicas.to_vec();
         followers.retain(|replica| *replica != self.tier.broker.config.node_id && image.is_active(*replica));
         drop(image);
