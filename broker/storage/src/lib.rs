@@ -43,6 +43,6 @@ pub use log::{
     SpareSegment, StagedStray, Suspicion, TimestampOffset, Verified, VerifyPlan, sync_log_start,
     sync_through, sync_together, verify_range,
 };
-pub use log_dir::LogDir;
+pub use log_dir::{JournalRenewal, LogDir};
 pub use metadata_log::{Entry as MetadataEntry, MetadataLog, MetadataLogError, RecoveredMetadata};
 pub use producer_state::{OpenTransaction, TransactionMarker, Verification, VerificationGuard};

@@ -80,6 +80,8 @@ pub const RESERVE: &str = ".ottla_reserve";
 pub const METADATA_RESERVE: &str = ".ottla_reserve_metadata";
 /// Flushed records whose segments have not been synced yet. A clean shutdown removes it.
 pub const FLUSH_JOURNAL: &str = ".ottla_flush_journal";
+/// Continues the flush journal, and takes its name when the segments have all that the journal has.
+pub const NEXT_FLUSH_JOURNAL: &str = ".ottla_flush_journal.next";
 /// Lists the replicas created on this broker.
 pub const REPLICA_JOURNAL: &str = ".ottla_replicas";
 /// The last metadata offset that the broker applied. It is kept outside of [`METADATA_DIR`] to outlive its

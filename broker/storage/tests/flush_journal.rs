@@ -5,7 +5,8 @@ use bytes::Bytes;
 use ottla_records::{BuilderOptions, RecordBatch, RecordBatchBuilder};
 use ottla_storage::compaction::{CleanOptions, clean};
 use ottla_storage::{
-    CopyProgress, Disk, FlushPlan, Log, LogConfig, LogDirs, LogHandle, sync_together, write_all_at,
+    CopyProgress, Disk, FlushPlan, JournalRenewal, Log, LogConfig, LogDirs, LogHandle, sync_together,
+    write_all_at,
 };
 use ottla_types::{LeaderEpoch, Offset, TopicId, TopicPartition, Uuid};
 use proptest::prelude::*;
@@ -17,6 +18,7 @@ use std::sync::Arc;
 const NOW: i64 = 1_000;
 const LOGS: usize = 5;
 const JOURNAL: &str = "/a/.ottla_flush_journal";
+const NEXT_JOURNAL: &str = "/a/.ottla_flush_journal.next";
 
 const CLEAN_OPTIONS: CleanOptions = CleanOptions {
     high_watermark: Offset::MAX,
@@ -51,6 +53,9 @@ enum Step {
     Move,
     Checkpoint,
     Maintain,
+    /// Begins a renewal of the journal, which stays in flight until `EndRenewal`.
+    BeginRenewal,
+    EndRenewal,
     Kill,
     PowerLoss,
 }
@@ -77,6 +82,7 @@ struct Fixture {
     dirs: LogDirs,
     models: [Model; LOGS],
     in_flight: (Vec<LogHandle>, Vec<FlushPlan>),
+    renewal: Option<JournalRenewal>,
     epoch: i32,
     appends: usize,
 }
@@ -116,6 +122,7 @@ impl Fixture {
             dirs,
             models: Default::default(),
             in_flight: Default::default(),
+            renewal: None,
             epoch: 0,
             appends: 0,
         };
@@ -183,6 +190,12 @@ impl Fixture {
             Move => ["/b", "/a"].into_iter().try_for_each(|to| self.move_to(to))?,
             Checkpoint => self.dirs.flush_all(),
             Maintain => [NOW, NOW + 30_000].into_iter().for_each(|now| self.dirs.maintain(now)),
+            BeginRenewal => {
+                let dir = log.lock().log_dir().clone();
+                let begun = [NOW, NOW + 30_000].into_iter().find_map(|now| dir.renew_journal_if_due(now));
+                self.renewal = begun.or(self.renewal.take());
+            }
+            EndRenewal => self.renewal.take().into_iter().for_each(JournalRenewal::finish),
             Kill | PowerLoss => self.restart(matches!(step, PowerLoss)),
         }
         Ok(())
@@ -231,7 +244,7 @@ impl Fixture {
     }
 
     fn crash(&mut self, loses_power: bool) {
-        self.in_flight = Default::default();
+        (self.in_flight, self.renewal) = Default::default();
         self.machine.loses_power = loses_power;
         self.machine.crash();
     }
@@ -286,6 +299,77 @@ fn a_crash_at_any_operation_keeps_exactly_the_right_records() {
             }
         }
     }
+}
+
+#[test]
+fn a_crash_at_any_operation_of_a_renewal_keeps_exactly_the_right_records() {
+    for during in [Produce, Truncate, Roll, SyncDirectly] {
+        for (seed, is_killed_first) in [(0, false), (1, false), (2, true), (3, true)] {
+            for operation in 0.. {
+                println!("{during:?}, operation {operation}, seed {seed}");
+                let mut fixture = Fixture::new(seed * 1_000 + operation);
+                fixture.machine.disk.crash_at(operation);
+                let result = fixture.run(&[BeginRenewal, Produce, during, Produce, EndRenewal, Produce]);
+                let has_stopped = fixture.machine.disk.has_stopped();
+                fixture.restart(!is_killed_first);
+                fixture.run(&[Truncate, Produce, PowerLoss]).unwrap();
+                if !has_stopped {
+                    result.unwrap();
+                    break;
+                }
+            }
+        }
+    }
+}
+
+#[test]
+fn flushes_during_a_renewal_wait_for_no_segment_and_outlast_it() {
+    let mut fixture = Fixture::new(1);
+    fixture.run(&[BeginRenewal, Produce, Append, Plan]).unwrap();
+    let before = fixture.machine.disk.operations();
+    fixture.sync().unwrap();
+    assert_eq!(fixture.machine.disk.operations() - before, 2);
+    fixture.step(EndRenewal).unwrap();
+    assert!(fixture.has_journal() && !fixture.machine.disk.exists(Path::new(NEXT_JOURNAL)));
+    fixture.restart(true);
+}
+
+#[test]
+fn a_renewal_succeeds_without_descriptors() {
+    for (before, without) in [(Produce, BeginRenewal), (BeginRenewal, EndRenewal)] {
+        let mut fixture = Fixture::new(1);
+        fixture.run(&[before, Produce]).unwrap();
+        fixture.machine.disk.exhaust_descriptors(true);
+        fixture.step(without).unwrap();
+        fixture.machine.disk.exhaust_descriptors(false);
+        assert_eq!(fixture.dirs.offline_dirs(), []);
+        fixture.run(&[Truncate, Produce, PowerLoss]).unwrap();
+    }
+}
+
+#[test]
+fn a_successor_without_its_journal_is_not_replayed() {
+    let mut fixture = Fixture::new(1);
+    fixture.run(&[BeginRenewal, Produce]).unwrap();
+    let stale = fixture.machine.disk.read_all(Path::new(NEXT_JOURNAL)).unwrap();
+    fixture.run(&[Truncate, Produce, Produce, Produce]).unwrap();
+    write_all_at(&*fixture.machine.disk.create(Path::new(NEXT_JOURNAL)).unwrap(), &stale, 0).unwrap();
+    fixture.restart(false);
+    assert!(!fixture.machine.disk.exists(Path::new(NEXT_JOURNAL)));
+}
+
+#[test]
+fn small_flushes_rarely_change_the_size_of_the_journal() {
+    let mut fixture = Fixture::new(1);
+    let mut sizes: Vec<u64> = Vec::new();
+    for _ in 0..200 {
+        fixture.append(0, 10).unwrap();
+        fixture.run(&[Plan, Sync]).unwrap();
+        sizes.push(fixture.machine.disk.open(Path::new(JOURNAL)).unwrap().len().unwrap());
+    }
+    sizes.dedup();
+    assert!(sizes.len() <= 3, "{sizes:?}");
+    fixture.restart(true);
 }
 
 #[test]
@@ -360,7 +444,12 @@ fn frames_of_an_earlier_journal_are_not_replayed() {
     let earlier = fixture.machine.disk.read_all(Path::new(JOURNAL)).unwrap();
     fixture.run(&[Truncate, Produce]).unwrap();
     let file = fixture.machine.disk.open(Path::new(JOURNAL)).unwrap();
-    write_all_at(&*file, &earlier[16..], file.len().unwrap()).unwrap();
+    let content = fixture.machine.disk.read_all(Path::new(JOURNAL)).unwrap();
+    let mut end = 16;
+    while let length @ 1.. = u32::from_be_bytes(content[end..end + 4].try_into().unwrap()) {
+        end += 8 + length as usize;
+    }
+    write_all_at(&*file, &earlier[16..], end as u64).unwrap();
     fixture.restart(false);
 }
 
@@ -393,6 +482,7 @@ proptest! {
                 3 => Just(Produce),
                 2 => prop::sample::select(&[Append, Append, Plan, Plan, Sync, Sync, Kill, PowerLoss][..]),
                 2 => prop::sample::select(&DISRUPTIONS[..]),
+                1 => prop::sample::select(&[BeginRenewal, EndRenewal][..]),
             ],
             1..30,
         ),

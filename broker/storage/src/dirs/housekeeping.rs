@@ -148,9 +148,11 @@ impl LogDirs {
             }
             dir.log_dir.set_unflushed_bytes(unflushed_bytes);
             dir.log_dir.segment_count.store(segment_count, Relaxed);
-            if lacks_descriptors || dir.log_dir.is_full() || dir.log_dir.is_journal_old(now) {
+            if lacks_descriptors || dir.log_dir.is_full() {
                 // A failure takes the directory offline and is logged there.
                 let _ = dir.log_dir.drain_journal();
+            } else if let Some(renewal) = dir.log_dir.renew_journal_if_due(now) {
+                renewal.finish();
             }
             dir.log_dir.recheck_free_space();
         }

@@ -123,6 +123,17 @@ impl Log {
                 && self.sync.unflushed_since().is_some_and(is_old))
     }
 
+    /// True if the next sync can be a mere copy to the flush journal.
+    #[must_use]
+    pub fn fits_journal(&self) -> bool {
+        self.sync.tail(self.end_position()).is_some()
+    }
+
+    fn end_position(&self) -> SegmentPosition {
+        let active = self.segments.active();
+        SegmentPosition { base_offset: active.base_offset, position: active.size_bytes }
+    }
+
     /// Plans a sync of all unflushed records, regardless of the flush policy; `None` if there are none.
     pub fn sync_plan(&mut self) -> Result<Option<FlushPlan>, LogError> {
         if self.sync.flushed_offset() >= self.offsets.end() {
@@ -202,9 +213,7 @@ impl Log {
             files.extend(self.open_if_exists(names::PARTITION_METADATA)?);
             dirs.push(self.log_dir.path().to_owned());
         }
-        let active = self.segments.active();
-        let end = SegmentPosition { base_offset: active.base_offset, position: active.size_bytes };
-        let ticket = self.sync.begin(kind, self.offsets.end(), end);
+        let ticket = self.sync.begin(kind, self.offsets.end(), self.end_position());
         let journal_generation = self.log_dir.journal.generation();
         Ok(FlushPlan { log_dir: Arc::clone(&self.log_dir), files, dirs, ticket, journal_generation })
     }

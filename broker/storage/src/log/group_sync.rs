@@ -13,11 +13,6 @@ use std::ffi::OsStr;
 use std::io;
 use std::sync::OnceLock;
 
-/// Fewer logs than this are synced directly, so that their records are written only once.
-const JOURNAL_MIN_LOGS: usize = 4;
-/// Writing a larger tail twice costs more than the separate write to its segment that the journal defers.
-const JOURNAL_MAX_TAIL_BYTES: u64 = 8 << 10;
-
 /// A plan and the slot for its result.
 struct PendingSync<'a> {
     plan: &'a FlushPlan,
@@ -49,12 +44,9 @@ pub fn sync_together(plans: &[FlushPlan]) -> Vec<Result<(), DiskError>> {
 
 /// Completes the syncs of `group` that the journal can replace.
 fn journal_small_tails(log_dir: &LogDir, group: &[&PendingSync<'_>]) {
-    let (syncs, tails): (Vec<_>, Vec<_>) = group
-        .iter()
-        .filter_map(|&sync| Some((sync, sync.plan.tail()?)))
-        .filter(|(_, tail)| tail.range.end - tail.range.start <= JOURNAL_MAX_TAIL_BYTES)
-        .unzip();
-    if tails.len() < JOURNAL_MIN_LOGS {
+    let (syncs, tails): (Vec<_>, Vec<_>) =
+        group.iter().filter_map(|&sync| Some((sync, sync.plan.tail()?))).unzip();
+    if tails.is_empty() {
         return;
     }
     match log_dir.append_to_journal(&tails) {

@@ -33,14 +33,14 @@ pub(super) fn sync_files(log_dir: &LogDir, files: &[NamedFile]) -> Result<(), Di
     if sync_volume_if_cheaper(log_dir, files.len())? {
         files.iter().try_for_each(|(path, file)| file.check_writeback().during("sync", path))
     } else {
-        sync_in_parallel(files)
+        sync_on_threads(files, PARALLEL_SYNCS)
     }
 }
 
 /// Syncs each file separately and returns the first error.
-pub(super) fn sync_in_parallel(files: &[NamedFile]) -> Result<(), DiskError> {
+pub(super) fn sync_on_threads(files: &[NamedFile], threads: usize) -> Result<(), DiskError> {
     let failure = OnceLock::new();
-    for_each_in_parallel(files, PARALLEL_SYNCS, |(path, file)| {
+    for_each_in_parallel(files, threads.min(PARALLEL_SYNCS), |(path, file)| {
         if let Err(error) = file.sync_data().during("sync", path) {
             _ = failure.set(error);
         }

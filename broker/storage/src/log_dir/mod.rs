@@ -8,7 +8,8 @@ pub(crate) mod reserve;
 mod shortage;
 
 pub(crate) use bulk_sync::{PARALLEL_SYNCS, for_each_in_parallel, sync_volume_if_cheaper};
-pub(crate) use flush_journal::{Tail, replay as replay_journal};
+pub use flush_journal::JournalRenewal;
+pub(crate) use flush_journal::{MAX_TAIL_BYTES, Tail, replay as replay_journal};
 
 use crate::disk::Disk;
 use crate::error::{DiskError, is_media_error};

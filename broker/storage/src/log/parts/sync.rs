@@ -3,6 +3,7 @@
 //! A sync runs without the log's lock, so the log can grow or be truncated meanwhile. [`SyncState::begin`]
 //! captures the state in a ticket, and completing the sync credits only what that ticket covered.
 
+use crate::log_dir::MAX_TAIL_BYTES;
 use ottla_types::{Offset, TimestampMs};
 use std::ops::Range;
 
@@ -32,10 +33,8 @@ pub(crate) struct SyncTicket {
 }
 
 impl SyncTicket {
-    /// The unflushed bytes, if their position is known and all of them are in the active segment.
     pub fn tail(&self) -> Option<Range<u64>> {
-        let start = self.planned.flushed_position?;
-        (start.base_offset == self.end.base_offset).then_some(start.position..self.end.position)
+        self.planned.tail(self.end)
     }
 }
 
@@ -88,6 +87,13 @@ impl SyncState {
 
     pub fn is_dir_synced(&self) -> bool {
         self.synced_dir_version == Some(self.dir_version)
+    }
+
+    /// The unflushed bytes of a log that ends at `end`, if the flush journal can make them durable.
+    pub fn tail(&self, end: SegmentPosition) -> Option<Range<u64>> {
+        let start = self.flushed_position.filter(|start| start.base_offset == end.base_offset)?;
+        let is_small = end.position <= start.position + MAX_TAIL_BYTES;
+        (is_small && self.is_dir_synced()).then_some(start.position..end.position)
     }
 
     pub fn record_append(&mut self, bytes: u64, now: TimestampMs) {

@@ -1,8 +1,9 @@
 //! The flush journal of a log directory: makes small appends to many logs durable with one write and one sync.
 //!
 //! The journal is a physical redo log. An entry holds bytes that were already written to a segment, and their
-//! position. Draining syncs those segments and deletes the journal. After a crash the entries are written to
-//! their segments again before any log is opened, so log recovery is unaware of the journal.
+//! position. Draining syncs those segments and deletes the journal, and a [renewal](renewal) does so beside the
+//! appends. After a crash the entries are written to their segments again before any log is opened, so log recovery
+//! is unaware of the journal.
 //!
 //! Invariants:
 //! - Before an entry is written, the segment's name and all of its earlier bytes are durable, in the segment or
@@ -11,19 +12,21 @@
 //!   the file is truncated or its path is reused; replay would otherwise restore stale records.
 //! - The journal of an offline directory is kept, because it may be the only durable copy of its entries.
 //!
-//! Lock order: a log, `file`, `segments`.
+//! Lock order: a log, `files`, `segments`.
 
 mod file;
+mod renewal;
 mod replay;
 
+pub use renewal::JournalRenewal;
 pub(crate) use replay::replay;
 
 use super::LogDir;
 use crate::disk::DiskFile;
 use crate::error::{DiskError, IoContext};
 use crate::log_dir::bulk_sync::sync_files;
+use crate::segment::NamedFile;
 use file::JournalFile;
-use ottla_types::TimestampMs;
 use parking_lot::Mutex;
 use std::collections::BTreeMap;
 use std::io;
@@ -34,8 +37,8 @@ use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 
 /// A journal of this size is drained before the next append, which bounds its disk usage and the time of replay.
 const MAX_BYTES: u64 = 64 << 20;
-/// A journal is drained at this age, which bounds how long it keeps idle or deleted segments open.
-const MAX_AGE_MS: u64 = 30_000;
+/// Writing a larger tail twice costs a cloud volume more than the operations of a separate sync.
+pub(crate) const MAX_TAIL_BYTES: u64 = 48 << 10;
 
 /// The bytes at the end of a segment that are not durable yet.
 #[derive(Debug)]
@@ -48,13 +51,29 @@ pub(crate) struct Tail<'a> {
     pub(crate) generation: u64,
 }
 
-/// The state of a log directory's journal. The file exists only between an append and the next drain.
+#[derive(Debug, Default)]
+struct Files {
+    /// Exists only between an append and the next drain.
+    current: Option<JournalFile>,
+    /// The journal that `current` continues, during a renewal.
+    previous: Option<JournalFile>,
+}
+
+/// A segment that has entries. It stays open so that the kernel keeps its writeback errors.
+#[derive(Debug)]
+struct Journaled {
+    file: Arc<dyn DiskFile>,
+    /// False if only the previous journal has entries.
+    is_current: bool,
+}
+
+/// The state of a log directory's journal.
 #[derive(Debug, Default)]
 pub(crate) struct FlushJournal {
     /// Locked for a whole append or drain.
-    file: Mutex<Option<JournalFile>>,
-    /// The segments that have entries. They stay open so that the kernel keeps their writeback errors.
-    segments: Mutex<BTreeMap<String, Arc<dyn DiskFile>>>,
+    files: Mutex<Files>,
+    segments: Mutex<BTreeMap<String, Journaled>>,
+    is_renewing: AtomicBool,
     generation: AtomicU64,
     is_enabled: AtomicBool,
 }
@@ -78,8 +97,12 @@ impl FlushJournal {
             return false;
         }
         for tail in tails {
-            if !segments.contains_key(tail.name) {
-                segments.insert(tail.name.to_owned(), Arc::clone(tail.file));
+            match segments.get_mut(tail.name) {
+                Some(segment) => segment.is_current = true,
+                None => {
+                    let segment = Journaled { file: Arc::clone(tail.file), is_current: true };
+                    segments.insert(tail.name.to_owned(), segment);
+                }
             }
         }
         true
@@ -92,22 +115,22 @@ impl LogDir {
     /// # Errors
     /// A sync failed, and the directory is offline.
     pub(crate) fn append_to_journal(&self, tails: &[Tail<'_>]) -> Result<bool, DiskError> {
-        let mut slot = self.journal.file.lock();
+        let mut files = self.journal.files.lock();
         self.check_journal_online()?;
-        if slot.as_ref().is_some_and(|file| file.len_bytes() >= MAX_BYTES) {
-            self.drain(&mut slot)?;
+        if files.current.as_ref().is_some_and(|file| file.len_bytes() >= MAX_BYTES) {
+            self.drain(&mut files)?;
         }
         if !self.journal.is_enabled.load(Ordering::SeqCst) || self.is_full() || !self.journal.register(tails)
         {
             return Ok(false);
         }
-        match self.write_tails(&mut slot, tails) {
+        match self.write_tails(&mut files.current, tails) {
             Ok(file) => file.sync().map(|()| true).inspect_err(|error| self.fail(&error.to_string())),
             // The journal may end in a partial frame, so it is discarded. If the cause is more than a lack of
             // space or descriptors, the syncs of the segments report it.
             Err(error) => {
                 tracing::debug!(%error, "cannot append to the flush journal; syncing the segments instead");
-                self.drain(&mut slot).map(|()| false)
+                self.drain(&mut files).map(|()| false)
             }
         }
     }
@@ -142,32 +165,32 @@ impl LogDir {
         if has_entries { self.drain_journal() } else { Ok(()) }
     }
 
-    /// True if the journal should be drained. Its age counts from the first call that finds it.
-    pub(crate) fn is_journal_old(&self, now: TimestampMs) -> bool {
-        let mut slot = self.journal.file.lock();
-        slot.as_mut().is_some_and(|file| now.abs_diff(*file.first_seen.get_or_insert(now)) >= MAX_AGE_MS)
-    }
-
     /// Syncs the segments that have entries and deletes the journal. Needs no space and no file descriptor.
     ///
     /// # Errors
     /// The directory is offline, and the journal is left for the next start.
     pub(crate) fn drain_journal(&self) -> Result<(), DiskError> {
-        self.drain(&mut self.journal.file.lock())
+        self.drain(&mut self.journal.files.lock())
     }
 
-    fn drain(&self, slot: &mut Option<JournalFile>) -> Result<(), DiskError> {
+    fn journaled_segments(&self) -> Vec<NamedFile> {
+        let named =
+            |(name, segment): (&String, &Journaled)| (self.path().join(name), Arc::clone(&segment.file));
+        self.journal.segments.lock().iter().map(named).collect()
+    }
+
+    fn drain(&self, files: &mut Files) -> Result<(), DiskError> {
         self.check_journal_online()?;
-        if let Some(file) = slot {
-            let named = |(name, file): (&String, _)| (self.path().join(name), Arc::clone(file));
-            let segments: Vec<_> = self.journal.segments.lock().iter().map(named).collect();
-            sync_files(self, &segments)
+        if let Some(current) = &files.current {
+            sync_files(self, &self.journaled_segments())
                 // After another thread's sync has failed, these may have succeeded without writing anything.
                 .and_then(|()| self.check_journal_online())
-                .and_then(|()| file.delete(&**self.disk()))
+                .and_then(|()| {
+                    files.previous.iter().chain([current]).try_for_each(|it| it.delete(&**self.disk()))
+                })
                 .inspect_err(|error| self.fail(&error.to_string()))?;
         }
-        *slot = None;
+        *files = Files::default();
         // Cleared last, so that a concurrent release waits until the entries are deleted.
         self.journal.segments.lock().clear();
         Ok(())

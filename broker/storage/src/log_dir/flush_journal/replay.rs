@@ -3,7 +3,7 @@
 use super::file::{Entry, JournalFile};
 use crate::disk::{Disk, DiskFile, write_all_at};
 use crate::error::{DiskError, IoContext};
-use crate::log_dir::bulk_sync::sync_in_parallel;
+use crate::log_dir::bulk_sync::{PARALLEL_SYNCS, sync_on_threads};
 use crate::names;
 use crate::stored;
 use std::collections::BTreeMap;
@@ -15,12 +15,20 @@ use std::sync::Arc;
 ///
 /// This also runs if only the process crashed: a failed writeback may have left pages that look clean.
 pub(crate) fn replay(disk: &dyn Disk, dir: &Path) -> Result<(), DiskError> {
-    let Some(journal) = JournalFile::open(disk, dir)? else { return Ok(()) };
-    let mut replay = Replay { disk, dir, segments: BTreeMap::new() };
-    let torn_bytes = journal.for_each_entry(|entry| replay.apply_with_retry(&entry))?;
-    replay.sync()?;
-    tracing::info!(dir = %dir.display(), bytes = journal.len_bytes(), torn_bytes, "replayed the flush journal");
-    journal.delete(disk)
+    let journal = JournalFile::open(disk, dir, names::FLUSH_JOURNAL)?;
+    let next = JournalFile::open(disk, dir, names::NEXT_FLUSH_JOURNAL)?;
+    if let Some(journal) = journal {
+        let (mut replay, mut bytes) = (Replay { disk, dir, segments: BTreeMap::new() }, 0);
+        for file in std::iter::once(&journal).chain(next.as_ref().filter(|next| next.continues(&journal))) {
+            bytes += file.for_each_entry(|entry| replay.apply_with_retry(&entry))?;
+        }
+        replay.sync()?;
+        tracing::info!(dir = %dir.display(), bytes, "replayed the flush journal");
+        // The journal may just have replaced another one, which a power loss must not bring back.
+        disk.sync_dir(dir).during("sync", dir)?;
+        journal.delete(disk)?;
+    }
+    next.map_or(Ok(()), |next| next.delete(disk))
 }
 
 struct Replay<'a> {
@@ -82,6 +90,6 @@ impl Replay<'_> {
         let segments = std::mem::take(&mut self.segments).into_iter();
         let files: Vec<_> =
             segments.filter_map(|(name, open)| Some((self.dir.join(name), open?.file))).collect();
-        sync_in_parallel(&files)
+        sync_on_threads(&files, PARALLEL_SYNCS)
     }
 }
