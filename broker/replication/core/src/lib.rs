@@ -11,6 +11,7 @@ mod follower_lag;
 mod leader;
 pub mod move_throttle;
 mod partition_state;
+pub mod round_pace;
 pub mod streams;
 
 pub use fetcher::{Fetcher, FetcherConfig};

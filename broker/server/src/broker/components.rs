@@ -26,6 +26,7 @@ use ottla_node::rpc::Peers;
 use ottla_queues::Queues;
 use ottla_replication::cleaner::Cleaner;
 use ottla_replication::membership::registration::Registration;
+use ottla_replication::replicas::flush_rounds::flush_on_demand;
 use ottla_replication::replicas::maintenance::{Inbox, Maintenance};
 use ottla_replication::replicas::move_dirs::DirMover;
 use ottla_replication::replicas::reporter::ReplicaReporter;
@@ -289,7 +290,11 @@ impl Base {
             rounds: Default::default(),
         });
         maintenance.schedule(&mut tasks);
-        tasks.spawn(pooled(maintenance.clone().flush_on_demand(inbox.flush)));
+        tasks.spawn(pooled(flush_on_demand(
+            inbox.flush,
+            maintenance.replicas.dirs.all().len(),
+            maintenance.clock,
+        )));
 
         let registration = registration.clone();
         let reporter = Arc::new(ReplicaReporter {

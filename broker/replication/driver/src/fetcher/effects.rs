@@ -6,8 +6,9 @@
 use super::replica_fetcher::ReplicaFetcher;
 use super::requests;
 use super::truncation::Truncation;
+use crate::replicas::flush_rounds::flush_followers;
 use crate::replicas::partition::ReplicaState;
-use crate::replicas::{Partition, Role, flush, lock_log};
+use crate::replicas::{Partition, Role, lock_log};
 use ottla_client::Connection;
 use ottla_node::network::LogLimit;
 use ottla_replication_core::{Fetcher, FollowerEffect};
@@ -104,10 +105,9 @@ impl ReplicaFetcher {
         if targets.is_empty() {
             return;
         }
-        let replicas: Vec<_> = targets.iter().map(|target| target.replica.clone()).collect();
-        let now = self.context.clock.now();
         // Success is read from the logs below.
-        let _ = ottla_runtime::spawn_blocking(move || flush::flush_all(&replicas, now)).await;
+        flush_followers(targets.iter().map(|target| target.replica.clone()).collect(), self.context.clock)
+            .await;
         for target in &targets {
             let flushed = self.with_log(target, |log, _| {
                 Some(log.flushed_offset()).filter(|flushed| *flushed >= log.log_end_offset())

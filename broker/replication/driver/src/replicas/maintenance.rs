@@ -1,6 +1,7 @@
-//! Background work on the local replicas: flushes, retention, checkpoints and the leaders' timers.
+//! Background work on the local replicas: retention, checkpoints and the leaders' timers.
 
 use crate::replicas::Replicas;
+use crate::replicas::flush_rounds::FlushRequest;
 use crate::replicas::tasks::Suspect;
 use crate::replicas::{IsrProposal, Outbox, Partition, ReplicaLocation, flush};
 use ottla_metadata::memory::{Claimant, Use};
@@ -37,7 +38,7 @@ const PRODUCER_BYTES: usize = 512;
 pub struct Inbox {
     pub proposals: mpsc::UnboundedReceiver<IsrProposal>,
     pub locations: mpsc::UnboundedReceiver<(TopicIdPartition, ReplicaLocation)>,
-    pub flush: mpsc::UnboundedReceiver<Arc<Partition>>,
+    pub flush: mpsc::UnboundedReceiver<FlushRequest>,
     pub unconfirmed_locations: watch::Sender<usize>,
 }
 
@@ -201,35 +202,6 @@ impl Maintenance {
                 _ = &mut run => {}
                 () = dirs.until_one_hangs(), if left_behind.len() + 1 < dirs.all().len() => left_behind.push(run),
             }
-        }
-    }
-
-    /// Flushes each log directory separately, so that none waits for another.
-    pub async fn flush_on_demand(self: Arc<Self>, mut wanted: mpsc::UnboundedReceiver<Arc<Partition>>) {
-        if self.replicas.dirs.all().len() == 1 {
-            return self.flush_in_rounds(wanted).await;
-        }
-        let (mut queues, mut tasks) = (BTreeMap::new(), JoinSet::new());
-        while let Some(replica) = wanted.recv().await {
-            let queue = queues.entry(replica.dir.load().path.clone()).or_insert_with(|| {
-                let (queue, wanted) = mpsc::unbounded_channel();
-                tasks.spawn(pooled(self.clone().flush_in_rounds(wanted)));
-                queue
-            });
-            let _ = queue.send(replica);
-        }
-    }
-
-    /// Group commit: the flushes requested during one round of syncs share the next round.
-    async fn flush_in_rounds(self: Arc<Self>, mut wanted: mpsc::UnboundedReceiver<Arc<Partition>>) {
-        while let Some(first) = wanted.recv().await {
-            let mut round = BTreeMap::from([(first.id, first)]);
-            while let Ok(next) = wanted.try_recv() {
-                round.insert(next.id, next);
-            }
-            let now = self.clock.now();
-            let round: Vec<_> = round.into_values().collect();
-            _ = ottla_runtime::spawn_blocking(move || flush::flush_all(&round, now)).await;
         }
     }
 

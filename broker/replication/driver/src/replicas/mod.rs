@@ -7,6 +7,7 @@ pub mod apply;
 pub mod comparison_hold;
 pub mod fetch;
 pub mod flush;
+pub mod flush_rounds;
 pub mod following;
 mod fresh;
 pub mod holds;

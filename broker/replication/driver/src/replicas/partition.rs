@@ -130,7 +130,7 @@ pub struct Outbox {
     /// Directory assignments that differ from the controller's.
     pub locations: mpsc::UnboundedSender<(TopicIdPartition, ReplicaLocation)>,
     /// Partitions whose log needs a sync.
-    pub flush: mpsc::UnboundedSender<Arc<Partition>>,
+    pub flush: mpsc::UnboundedSender<super::flush_rounds::FlushRequest>,
     /// The number of reported locations that the controller has not confirmed yet.
     pub unconfirmed_locations: watch::Sender<usize>,
     /// Set during the start of a broker that has a bucket.
@@ -293,11 +293,6 @@ impl Partition {
             leader.handle_alter_partition_response(now_ms, proposal, answer);
             self.run_effects(&mut state);
         }
-    }
-
-    /// Schedules a sync of everything appended so far.
-    pub fn request_flush(self: &Arc<Self>) {
-        let _ = self.outbox.flush.send(self.clone());
     }
 
     /// Rechecks an append after its wait for the high watermark. Fails if too few replicas have it or the
