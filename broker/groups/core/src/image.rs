@@ -39,6 +39,10 @@ impl Topics for Image {
         self.topic(id).map(|found| topic(self, found))
     }
 
+    fn name_of(&self, id: TopicId) -> Option<Arc<str>> {
+        self.topic(id).map(|found| Arc::clone(&found.name))
+    }
+
     fn has(&self, name: &str, id: TopicId) -> bool {
         self.topic_id(name).is_some_and(|found| id.is_zero() || found == id)
     }

@@ -17,6 +17,9 @@ pub struct Topic {
 pub trait Topics {
     fn by_name(&self, name: &str) -> Option<Topic>;
     fn by_id(&self, id: TopicId) -> Option<Topic>;
+    fn name_of(&self, id: TopicId) -> Option<Arc<str>> {
+        self.by_id(id).map(|topic| topic.name)
+    }
     /// True if the topic exists with this id. A zero id matches any.
     fn has(&self, name: &str, id: TopicId) -> bool;
     /// Tells a deleted partition from one that is merely unknown.

@@ -1,8 +1,10 @@
 //! A consumer group with a handler's new records applied, before they are appended.
 
 use super::state::Group;
+use super::subscription::metadata_hash;
 use crate::context::HandlerContext;
 use crate::records::Record;
+use crate::topics::Topics;
 use ottla_metadata::diagnostics::GroupEventKind;
 use std::borrow::Cow;
 
@@ -10,20 +12,32 @@ use std::borrow::Cow;
 /// nothing copies nothing. The copy shares unchanged members with the original.
 pub(crate) struct Draft<'a> {
     group: Cow<'a, Group>,
+    original: Option<&'a Group>,
     pub(crate) records: Vec<Record>,
 }
 
 impl<'a> Draft<'a> {
     pub(crate) const fn of(group: &'a Group) -> Self {
-        Self { group: Cow::Borrowed(group), records: Vec::new() }
+        Self { group: Cow::Borrowed(group), original: Some(group), records: Vec::new() }
     }
 
     pub(crate) fn of_new(group: Group) -> Self {
-        Self { group: Cow::Owned(group), records: Vec::new() }
+        Self { group: Cow::Owned(group), original: None, records: Vec::new() }
     }
 
     pub(crate) fn group(&self) -> &Group {
         &self.group
+    }
+
+    /// The hash reads every partition, so it is kept if neither the topics nor the subscribed names have changed.
+    pub(super) fn metadata_hash(&self, topics: &dyn Topics) -> i64 {
+        let is_current = |original: &&Group| {
+            original.checked_version == Some(topics.version())
+                && original.subscribed_topics() == self.group.subscribed_topics()
+        };
+        self.original
+            .filter(is_current)
+            .map_or_else(|| metadata_hash(&self.group, topics), |it| it.metadata_hash)
     }
 
     /// Reports a membership event, provided that the draft currently contains the member.

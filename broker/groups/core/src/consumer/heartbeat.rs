@@ -8,7 +8,7 @@ use super::request::{
 };
 use super::state::Group;
 use super::subscribed::sorted;
-use super::subscription::{Requester, metadata_hash, prune_regexes, refresh_regexes};
+use super::subscription::{Requester, prune_regexes, refresh_regexes};
 use super::target::{subscribed_ids, update_target};
 use crate::context::{HandlerContext, Refusal};
 use crate::records::{GroupValue, Record};
@@ -266,7 +266,7 @@ pub(super) fn bump_epoch(
         Some(requester) => refresh_regexes(draft, ctx, requester)?,
         None => prune_regexes(draft).is_empty(),
     };
-    let metadata_hash = metadata_hash(draft.group(), ctx.topics);
+    let metadata_hash = draft.metadata_hash(ctx.topics);
     bump |= metadata_hash != draft.group().metadata_hash;
     if bump {
         ctx.counters.consumer_rebalances += 1;

@@ -4,7 +4,7 @@ use super::draft::Draft;
 use super::heartbeat::push_removal;
 use super::member::Member;
 use super::request::{HeartbeatReply, HeartbeatRequest, LEAVE_STATIC_EPOCH};
-use super::subscription::{metadata_hash, prune_regexes};
+use super::subscription::prune_regexes;
 use super::target::compute_target;
 use crate::context::{HandlerContext, Refusal};
 use crate::records::{GroupValue, Record};
@@ -70,7 +70,7 @@ pub(crate) fn remove_members(draft: &mut Draft<'_>, ctx: &mut HandlerContext<'_>
     }
     prune_regexes(draft);
     ctx.counters.consumer_rebalances += 1;
-    let metadata_hash = metadata_hash(draft.group(), ctx.topics);
+    let metadata_hash = draft.metadata_hash(ctx.topics);
     let value = GroupValue { epoch: draft.group().epoch + 1, metadata_hash };
     draft.push(Record::ConsumerGroup(group, Some(value)));
     if draft.group().members.is_empty() {

@@ -6,6 +6,7 @@ use super::subscribed::SubscribedTopics;
 use crate::footprint::{FIRST_MEMBER_BYTES, NAME_BYTES, PARTITION_BYTES};
 use crate::records::{MemberValue, Record, RegexValue};
 use crate::settings::AssignorName;
+use imbl::OrdMap;
 use ottla_types::{TimestampMs, TopicId};
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -35,7 +36,7 @@ impl State {
     }
 }
 
-/// A group of the consumer protocol (KIP-848).
+/// A group of the consumer protocol (KIP-848). Each change clones it, which must not take longer in a large group.
 #[derive(Debug, Clone)]
 pub struct Group {
     pub(super) id: Arc<str>,
@@ -43,9 +44,9 @@ pub struct Group {
     pub(super) metadata_hash: i64,
     pub(super) assignment_epoch: i32,
     pub(super) assignment_timestamp_ms: TimestampMs,
-    pub(super) members: BTreeMap<Arc<str>, Arc<Member>>,
-    pub(super) static_members: BTreeMap<Arc<str>, Arc<str>>,
-    pub(super) targets: BTreeMap<Arc<str>, Arc<Partitions>>,
+    pub(super) members: OrdMap<Arc<str>, Arc<Member>>,
+    pub(super) static_members: OrdMap<Arc<str>, Arc<str>>,
+    pub(super) targets: OrdMap<Arc<str>, Arc<Partitions>>,
     pub(super) regexes: BTreeMap<Arc<str>, RegexValue>,
     /// The owner of every partition that is assigned or pending revocation.
     pub(super) owners: imbl::HashMap<(TopicId, i32), Arc<str>>,
@@ -67,9 +68,9 @@ impl Group {
             metadata_hash: 0,
             assignment_epoch: 0,
             assignment_timestamp_ms: 0,
-            members: BTreeMap::new(),
-            static_members: BTreeMap::new(),
-            targets: BTreeMap::new(),
+            members: OrdMap::new(),
+            static_members: OrdMap::new(),
+            targets: OrdMap::new(),
             regexes: BTreeMap::new(),
             owners: imbl::HashMap::new(),
             subscribed: SubscribedTopics::default(),
@@ -85,7 +86,7 @@ impl Group {
     }
 
     #[must_use]
-    pub const fn members(&self) -> &BTreeMap<Arc<str>, Arc<Member>> {
+    pub const fn members(&self) -> &OrdMap<Arc<str>, Arc<Member>> {
         &self.members
     }
 
@@ -219,6 +220,7 @@ impl Group {
 
     fn put_metadata(&mut self, id: &Arc<str>, metadata: &MemberValue) {
         let subscribed_topics = self.subscribed.add(&metadata.subscribed_topics);
+        self.subscribed.add_regex(metadata.subscribed_regex.as_ref());
         let shared = MemberValue { subscribed_topics, ..metadata.clone() };
         let previous = std::mem::replace(&mut self.member_mut(id).metadata, shared);
         self.unindex(id, &previous);
@@ -241,6 +243,7 @@ impl Group {
     /// Removes a member's former metadata from the subscription and instance id indexes.
     fn unindex(&mut self, id: &str, metadata: &MemberValue) {
         self.subscribed.remove(&metadata.subscribed_topics);
+        self.subscribed.remove_regex(metadata.subscribed_regex.as_ref());
         // The instance id may already belong to a successor.
         if let Some(instance_id) = &metadata.instance_id
             && self.static_members.get(instance_id).is_some_and(|current| **current == *id)
@@ -311,6 +314,8 @@ impl Group {
         let named: BTreeSet<_> =
             self.members.values().flat_map(|member| member.metadata.subscribed_topics.iter()).collect();
         assert_eq!(named, self.subscribed.names().collect(), "subscribed topics");
+        let regexes = self.members.values().filter_map(|member| member.metadata.subscribed_regex.as_ref());
+        assert_eq!(regexes.collect::<BTreeSet<_>>(), self.subscribed.regexes().collect(), "expressions");
         assert!(self.assignment_epoch <= self.epoch, "the target is not ahead of the group");
     }
 }

@@ -1,4 +1,4 @@
-//! An incrementally maintained index of the topics that members subscribe to by name.
+//! An incrementally maintained index of the names and expressions that members subscribe to.
 //!
 //! Members with equal subscriptions share one list, so the cost of a join does not depend on the group size.
 
@@ -14,6 +14,8 @@ pub(super) struct SubscribedTopics {
     lists: OrdMap<TopicNames, usize>,
     /// Each topic with the number of distinct subscriptions that contain it.
     topics: OrdMap<Arc<str>, usize>,
+    /// Each regular expression with its number of members.
+    regexes: OrdMap<Arc<str>, usize>,
 }
 
 impl SubscribedTopics {
@@ -37,6 +39,22 @@ impl SubscribedTopics {
                 release(&mut self.topics, name);
             }
         }
+    }
+
+    pub(super) fn add_regex(&mut self, regex: Option<&Arc<str>>) {
+        if let Some(regex) = regex {
+            acquire(&mut self.regexes, regex);
+        }
+    }
+
+    pub(super) fn remove_regex(&mut self, regex: Option<&Arc<str>>) {
+        if let Some(regex) = regex {
+            release(&mut self.regexes, regex);
+        }
+    }
+
+    pub(super) fn regexes(&self) -> impl Iterator<Item = &Arc<str>> {
+        self.regexes.keys()
     }
 
     pub(super) fn memory_bytes(&self) -> usize {

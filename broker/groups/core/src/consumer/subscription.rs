@@ -40,9 +40,7 @@ fn resolve(
 
 /// Deletes the expressions that no member uses, and returns the others.
 pub(super) fn prune_regexes(draft: &mut Draft<'_>) -> BTreeSet<Arc<str>> {
-    let metadata = draft.group().members.values().map(|member| &member.metadata);
-    let used: BTreeSet<Arc<str>> =
-        metadata.filter_map(|metadata| metadata.subscribed_regex.clone()).collect();
+    let used: BTreeSet<Arc<str>> = draft.group().subscribed.regexes().cloned().collect();
     let unused = draft.group().regexes.keys().filter(|regex| !used.contains(*regex));
     for regex in unused.cloned().collect::<Vec<_>>() {
         let tombstone = draft.group().regex_tombstone(&regex);

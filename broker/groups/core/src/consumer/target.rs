@@ -87,7 +87,6 @@ pub(super) fn subscribed_ids(
     let group = draft.group();
     let Some(member) = group.members.get(member_id) else { return BTreeSet::new() };
     let subscribed: BTreeSet<&Arc<str>> = group.topics_of(&member.metadata).collect();
-    let is_subscribed =
-        |id: &TopicId| ctx.topics.by_id(*id).is_some_and(|topic| subscribed.contains(&topic.name));
+    let is_subscribed = |id: &TopicId| ctx.topics.name_of(*id).is_some_and(|name| subscribed.contains(&name));
     member.assigned.keys().chain(group.target(member_id).keys()).copied().filter(is_subscribed).collect()
 }

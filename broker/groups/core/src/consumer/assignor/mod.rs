@@ -4,6 +4,7 @@
 //! other partition is assigned.
 
 mod range;
+mod shares;
 #[cfg(test)]
 mod tests;
 mod uniform;

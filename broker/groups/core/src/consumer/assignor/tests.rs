@@ -203,3 +203,15 @@ fn uniform_prefers_rack_local_members() {
     assert_eq!(targets[0][&topic_id("t0")], BTreeSet::from([2, 3]));
     assert_eq!(targets[1][&topic_id("t0")], BTreeSet::from([0, 1]));
 }
+
+#[test]
+fn many_members_with_different_subscriptions_share_a_large_topic_and_move_no_more_than_they_must() {
+    let topics = topics(&[10_000, 1_000]);
+    let subscription = |id: usize| BTreeSet::from_iter(0..=id % 2);
+    let mut members: Vec<_> = (0..1_000).map(|id| member(id, &subscription(id))).collect();
+    members[0].current = Arc::new(BTreeMap::from([(topic_id("t0"), (0..10_000).collect())]));
+    let targets = assign(AssignorName::Uniform, &members, &topics);
+    assert_covered(&members, &topics, &targets);
+    assert!(targets.iter().all(|target| count(target) == 11));
+    assert_eq!(targets[0][&topic_id("t0")], (0..11).collect());
+}

@@ -7,14 +7,12 @@
 //!
 //! With homogeneous subscriptions, partition counts differ by at most one.
 
+use super::shares::even_shares;
 use super::{MemberSpec, Partitions, TopicSpecs};
 use ottla_types::TopicId;
 use std::cmp::Reverse;
-use std::collections::{BTreeMap, BTreeSet, VecDeque};
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
-
-/// Partition moves as (from, to, topic), starting with the final receiver.
-type Chain = Vec<(usize, usize, TopicId)>;
 
 struct Plan<'a> {
     members: &'a [MemberSpec],
@@ -140,96 +138,31 @@ impl Plan<'_> {
         rest
     }
 
-    /// Moves partitions along chains of members until no chain improves the balance. The loop terminates
-    /// because every round lowers the sum of the squared counts.
+    /// Moves as many partitions of each topic as the balance needs. A member gives up those first that it has never
+    /// owned.
     fn balance(&mut self) {
-        while let Some(chain) = self.find_chain() {
-            for (from, to, topic) in chain {
-                self.move_partition(from, to, topic);
-            }
-        }
-    }
-
-    fn move_partition(&mut self, from: usize, to: usize, topic: TopicId) {
-        let Some(partitions) = self.targets[from].get_mut(&topic) else { return };
-        // Prefer a partition that the receiver owned before, then one that the donor never owned.
-        let had = |index: usize, partition: &i32| {
-            self.members[index].current.get(&topic).is_some_and(|current| current.contains(partition))
-        };
-        let chosen = partitions
-            .iter()
-            .copied()
-            .min_by_key(|partition| (!had(to, partition), had(from, partition), Reverse(*partition)));
-        let Some(partition) = chosen else { return };
-        partitions.remove(&partition);
-        if partitions.is_empty() {
-            self.targets[from].remove(&topic);
-        }
-        self.counts[from] -= 1;
-        self.add(to, topic, partition);
-    }
-
-    /// Finds the shortest chain from a heavily loaded member to one with at least two fewer partitions.
-    fn find_chain(&self) -> Option<Chain> {
-        let mut starts: Vec<usize> = (0..self.members.len()).collect();
-        starts.sort_by_key(|index| (Reverse(self.counts[*index]), *index));
-        let least = self.counts.iter().copied().min()?;
-        // A search cannot succeed from a member that a failed search from a more loaded member has visited.
-        let mut exhausted = vec![false; self.members.len()];
-        for start in starts {
-            if self.counts[start] < least + 2 {
-                return None;
-            }
-            if exhausted[start] {
-                continue;
-            }
-            let (chain, seen) = self.search(start);
-            if chain.is_some() {
-                return chain;
-            }
-            for index in seen {
-                exhausted[index] = true;
-            }
-        }
-        None
-    }
-
-    fn search(&self, start: usize) -> (Option<Chain>, Vec<usize>) {
-        let mut predecessors: BTreeMap<usize, (usize, TopicId)> = BTreeMap::new();
-        let mut seen_topics: BTreeSet<TopicId> = BTreeSet::new();
-        let mut queue = VecDeque::from([start]);
-        let mut seen = vec![start];
-        while let Some(index) = queue.pop_front() {
-            for topic in self.targets[index].keys() {
-                // All subscribers of a topic are reached when it is first seen.
-                if !seen_topics.insert(*topic) {
-                    continue;
+        let shares = even_shares(self.members, &self.subscribers, &self.targets);
+        let mut released: BTreeMap<TopicId, Vec<i32>> = BTreeMap::new();
+        for ((target, member), shares) in self.targets.iter_mut().zip(self.members).zip(&shares) {
+            target.retain(|topic, partitions| {
+                let share = shares.get(topic).copied().unwrap_or(0);
+                if partitions.len() > share {
+                    let mut ordered = Vec::from_iter(std::mem::take(partitions));
+                    let owned = member.current.get(topic);
+                    ordered.sort_by_key(|partition| !owned.is_some_and(|owned| owned.contains(partition)));
+                    released.entry(*topic).or_default().extend(ordered.drain(share..));
+                    partitions.extend(ordered);
                 }
-                for next in self.subscribers[topic].iter().copied() {
-                    if next == start || predecessors.contains_key(&next) {
-                        continue;
-                    }
-                    predecessors.insert(next, (index, *topic));
-                    if self.counts[next] + 2 <= self.counts[start] {
-                        return (Some(unwind(&predecessors, start, next)), seen);
-                    }
-                    seen.push(next);
-                    queue.push_back(next);
-                }
+                share > 0
+            });
+        }
+        for (target, shares) in self.targets.iter_mut().zip(shares) {
+            for (topic, share) in shares {
+                let (partitions, free) =
+                    (target.entry(topic).or_default(), released.entry(topic).or_default());
+                partitions.extend(free.drain(free.len() - (share - partitions.len())..));
             }
         }
-        (None, seen)
+        assert!(released.values().all(Vec::is_empty), "a partition has lost its owner");
     }
-}
-
-fn unwind(predecessors: &BTreeMap<usize, (usize, TopicId)>, start: usize, end: usize) -> Chain {
-    let mut chain = Vec::new();
-    let mut index = end;
-    while index != start {
-        let Some((from, topic)) = predecessors.get(&index) else { break };
-        chain.push((*from, index, *topic));
-        index = *from;
-    }
-    // In reverse order each member donates before it receives, so no partition moves twice.
-    chain
 }
