@@ -166,6 +166,9 @@ pub struct Obstacle {
     pub topic: Option<String>,
     /// A broker below the mean has no room for replicas.
     pub lacks_room: bool,
+    /// The search has ended at its limit.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub is_unfinished: bool,
 }
 
 impl fmt::Display for Obstacle {
@@ -175,12 +178,13 @@ impl fmt::Display for Obstacle {
             Some(topic) => {
                 write!(f, "one partition of {topic} exceeds its share; add partitions, or spread the keys")
             }
+            None if self.is_unfinished => {
+                f.write_str("one proposal cannot have more moves; ask for another when these are done")
+            }
             None if self.lacks_room => {
                 f.write_str("other brokers are fuller than ottla.balance.max.volume.percent")
             }
-            None => {
-                f.write_str("its partitions are too large, or racks, free space or a limit keep them there")
-            }
+            None => f.write_str("its partitions are too large, or racks or free space keep them there"),
         }
     }
 }

@@ -147,7 +147,7 @@ impl Stored {
             summary,
             brokers: brokers.collect(),
             moves: moves.iter().map(|planned| explain(model, &weights[planned.partition], planned)).collect(),
-            obstacle: obstacle(model, weights, &sets, &change.after),
+            obstacle: obstacle(model, goal, weights, &sets, &change.after),
         };
         Self {
             shown,
@@ -247,7 +247,13 @@ fn explain(model: &Model<'_>, weight: &Weight, Move { partition, replicas: after
     }
 }
 
-fn obstacle(model: &Model<'_>, weights: &[Weight], sets: &Sets, result: &Distribution) -> Option<Obstacle> {
+fn obstacle(
+    model: &Model<'_>,
+    goal: Goal,
+    weights: &[Weight],
+    sets: &Sets,
+    result: &Distribution,
+) -> Option<Obstacle> {
     if result.imbalance_percent() <= EVEN_PERCENT {
         return None;
     }
@@ -257,7 +263,14 @@ fn obstacle(model: &Model<'_>, weights: &[Weight], sets: &Sets, result: &Distrib
         (0..sets.len()).map(|set| (weight_on(broker, &weights[set], &sets[set]), set)).max()?;
     let fair_weight = result.loads[highest] as f64 / level;
     let mut low_brokers = model.brokers.iter().zip(&result.levels).filter(|(_, level)| **level < 1.0);
+    // Each search has a limit, so one that begins where the last has ended may get further.
+    let is_unfinished = *sets != model.sets && {
+        let further = model.sets_after(&model.plan(goal, weights, sets));
+        model.distribution(goal, weights, &further).imbalance_percent() + STEADY_PERCENT
+            <= result.imbalance_percent()
+    };
     Some(Obstacle {
+        is_unfinished,
         lacks_room: low_brokers.any(|(low, _)| model.measurements.room(low.id) == 0),
         broker: broker.0,
         topic: (heaviest as f64 > fair_weight).then(|| model.topic_name(partition)),

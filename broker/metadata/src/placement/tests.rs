@@ -340,3 +340,31 @@ fn directories_are_levelled_as_far_as_their_room_allows() {
     assert_eq!(targets(&[full.clone(), empty(15), empty(100)]), [1, 4]);
     assert_eq!(targets(&[full]), [0, 0]);
 }
+
+#[test]
+fn two_full_brokers_and_an_empty_one_are_leveled_by_size_at_any_number_of_partitions() {
+    for partitions in [500, 5_000, 14_000] {
+        let brokers = brokers(3, 0);
+        let sets: Vec<_> =
+            (0..partitions).map(|index| vec![BrokerId(index % 2), BrokerId(1 - index % 2)]).collect();
+        let weight = |index: i32| {
+            let bytes = 1_000 + mix(index as u64) % 1_000;
+            Weight { replica: bytes, bytes, freedom: Freedom::Free, ..Weight::default() }
+        };
+        let weights: Vec<_> = (0..partitions).map(weight).collect();
+        let leveling = Leveling {
+            brokers: &brokers,
+            capacities: &[Capacity { share: 1.0, room: u64::MAX }; 3],
+            current: &sets,
+            planned: &sets,
+            weights: &weights,
+            allowed: &AllowedRacks::default(),
+        };
+        let mut loads = [0; 3];
+        for (set, weight) in apply(&sets, &leveling.plan()).iter().zip(&weights) {
+            set.iter().for_each(|broker| loads[broker.0 as usize] += weight.bytes);
+        }
+        let mean = loads.iter().sum::<u64>() / 3;
+        assert!(loads.iter().all(|load| *load <= mean * 105 / 100), "{partitions} partitions: {loads:?}");
+    }
+}

@@ -28,6 +28,10 @@ const MIN_GAIN_OF_PASS: f64 = 0.02;
 const MAX_STEPS: usize = 10_000;
 const MAX_EVALUATIONS: u64 = 10_000_000;
 
+/// The weight of a replica, and its set.
+type Ranked = (Reverse<u64>, usize);
+const HEAVIEST: Ranked = (Reverse(u64::MAX), 0);
+
 /// What may happen to a partition, from the least to the most.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq, PartialOrd, Ord)]
 pub enum Freedom {
@@ -96,7 +100,11 @@ impl Leveling<'_> {
         scale.redirect_overflow();
         let mut moves = scale.fleet.moves(self.current);
         let mut excess = scale.excess();
-        for min_relief in MIN_RELIEFS {
+        // Among very many replicas, even the usual one is lighter than the last limit.
+        let usual_relief =
+            self.brokers.len() as f64 / self.planned.iter().map(Vec::len).sum::<usize>() as f64;
+        let [first, second, last] = MIN_RELIEFS;
+        for min_relief in [first, second, last.min(usual_relief / 2.0)] {
             scale.min_relief = min_relief;
             scale.relieve_all();
             if excess - scale.excess() >= MIN_GAIN_OF_PASS {
@@ -132,7 +140,9 @@ struct Scale<'a> {
     loads: Vec<u64>,
     incoming_bytes: Vec<u64>,
     /// The movable sets of each broker, the heaviest replica first.
-    heaviest: Vec<BTreeSet<(Reverse<u64>, usize)>>,
+    heaviest: Vec<BTreeSet<Ranked>>,
+    /// The heavier replicas of each broker allowed no step when they were last examined.
+    search_starts: Vec<Ranked>,
     /// The level of the active brokers if they were even.
     mean: f64,
     min_relief: f64,
@@ -150,6 +160,7 @@ impl<'a> Scale<'a> {
             loads: vec![0; fleet.len()],
             incoming_bytes: vec![0; fleet.len()],
             heaviest: vec![BTreeSet::new(); fleet.len()],
+            search_starts: vec![HEAVIEST; fleet.len()],
             fleet,
             mean: 0.0,
             min_relief: 0.0,
@@ -236,6 +247,7 @@ impl<'a> Scale<'a> {
     fn relieve_all(&mut self) {
         let mut stuck = BTreeSet::new();
         let mut steps_at_last_retry = self.steps;
+        self.search_starts.fill(HEAVIEST);
         while self.steps < MAX_STEPS && self.evaluations < MAX_EVALUATIONS {
             let lowest_first = self.lowest_first();
             let highest = lowest_first.iter().copied().rfind(|broker| !stuck.contains(broker));
@@ -249,6 +261,7 @@ impl<'a> Scale<'a> {
                 // The later steps may have made room for a broker that was stuck.
                 None => {
                     stuck.clear();
+                    self.search_starts.fill(HEAVIEST);
                     steps_at_last_retry = self.steps;
                 }
             }

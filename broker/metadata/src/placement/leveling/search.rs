@@ -1,10 +1,11 @@
 //! Finds the step that relieves a broker most for the bytes that it copies.
 
-use super::{Freedom, LeaderChange, MIN_RELIEFS, Scale, Step};
+use super::{Freedom, HEAVIEST, LeaderChange, MAX_EVALUATIONS, MIN_RELIEFS, Scale, Step};
 use std::cmp::Reverse;
 
 /// The search ends after this many sets that allow a step.
 const CANDIDATE_SETS: usize = 20;
+/// A chain looks at no more sets of a broker. Other steps go on to the next ones, and pass these over from then on.
 const MAX_EXAMINED_SETS: usize = 500;
 /// Each replica is tried on this many of the lowest brokers that may take it.
 const CANDIDATE_BROKERS: usize = 3;
@@ -22,10 +23,15 @@ const DISTURBANCE_BYTES: f64 = 16.0 * COPY_BYTES;
 impl Scale<'_> {
     /// Returns false if nothing could be taken off the broker.
     pub(super) fn relieve(&mut self, from: usize, lowest_first: &[usize]) -> bool {
-        if let Some(step) = self.best_step(from, lowest_first, None) {
-            self.apply(step);
-            self.steps += 1;
-            return true;
+        loop {
+            if let Some(step) = self.best_step(from, lowest_first, None) {
+                self.apply(step);
+                self.steps += 1;
+                return true;
+            }
+            let next = self.heaviest[from].range(self.search_starts[from]..).nth(MAX_EXAMINED_SETS);
+            let Some(next) = next.filter(|_| self.evaluations < MAX_EVALUATIONS) else { break };
+            self.search_starts[from] = *next;
         }
         let mut openings = Vec::new();
         for &(Reverse(weight), set) in self.heaviest[from].iter().take(CHAIN_LIMIT) {
@@ -74,8 +80,8 @@ impl Scale<'_> {
         let mut best: Option<(f64, Step)> = None;
         let mut useful_sets = 0;
         let mut steps = Vec::new();
-        for &(Reverse(weight), set) in
-            self.heaviest[from].iter().filter(|(_, set)| Some(*set) != kept_set).take(MAX_EXAMINED_SETS)
+        let sets = self.heaviest[from].range(kept_set.map_or(self.search_starts[from], |_| HEAVIEST)..);
+        for &(Reverse(weight), set) in sets.filter(|(_, set)| Some(*set) != kept_set).take(MAX_EXAMINED_SETS)
         {
             if useful_sets == CANDIDATE_SETS || (weight as f64) < min_relief {
                 break;

@@ -41,7 +41,12 @@ pub(super) fn samples() -> Vec<Sample> {
             relieves: 1,
             relief: 2,
         }],
-        obstacle: Some(Obstacle { broker: 1, lacks_room: true, topic: Some("t".into()) }),
+        obstacle: Some(Obstacle {
+            broker: 1,
+            lacks_room: true,
+            is_unfinished: false,
+            topic: Some("t".into()),
+        }),
     };
     let status = Status {
         imbalance_percent: Some(9),
