@@ -38,10 +38,7 @@ impl Progress {
 
     /// Updates the line, at most once per refresh interval.
     pub(crate) fn show(&mut self, text: impl FnOnce() -> String) {
-        let now = Instant::now();
-        if !self.visible || now < self.next {
-            return;
-        }
+        let Some(now) = self.visible.then(Instant::now).filter(|now| *now >= self.next) else { return };
         self.next = now + REFRESH_INTERVAL;
         IS_SHOWN.store(true, Ordering::Relaxed);
         let _ = write!(std::io::stderr(), "{ERASE_LINE}{}", escape::line(&text()));

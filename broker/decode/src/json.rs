@@ -12,7 +12,9 @@ pub fn validate(bytes: &[u8]) -> Result<(), serde_json::Error> {
 
 /// The names and values of an object. A map would hide that a name appears twice.
 pub fn members(object: &str) -> Result<Vec<(String, &RawValue)>, serde_json::Error> {
-    serde_json::Deserializer::from_str(object).deserialize_map(Members)
+    let mut input = serde_json::Deserializer::from_str(object);
+    let members = input.deserialize_map(Members)?;
+    input.end().map(|()| members)
 }
 
 struct Members;

@@ -27,7 +27,7 @@ pub struct Encoded {
 
 enum Codec {
     Avro(ottla_decode::avro::Layout),
-    Protobuf(MessageDescriptor),
+    Protobuf { message: MessageDescriptor, has_maps: bool },
     Json(json_schema::Validator),
 }
 
@@ -42,7 +42,8 @@ impl Encoder {
     pub fn new(Target { source, id, message }: &Target) -> Result<Self> {
         let codec = match (source.language, message) {
             (Language::Protobuf, _) => {
-                Codec::Protobuf(protobuf::choose(&protobuf::parse(source)?, message.as_deref())?)
+                let message = protobuf::choose(&protobuf::parse(source)?, message.as_deref())?;
+                Codec::Protobuf { has_maps: protobuf::has_maps(&message), message }
             }
             (_, Some(_)) => return Err(ONLY_PROTOBUF.to_owned()),
             (Language::Avro, None) => Codec::Avro(avro::compile(source)?),
@@ -50,7 +51,7 @@ impl Encoder {
         };
         let Some(id) = id else { return Ok(Self { codec, prefix: Vec::new(), header: None }) };
         let mut frame = id.to_bytes();
-        if let Codec::Protobuf(message) = &codec {
+        if let Codec::Protobuf { message, .. } = &codec {
             protobuf::write_indexes(message, &mut frame)?;
         }
         Ok(match id {
@@ -64,7 +65,7 @@ impl Encoder {
         let mut bytes = self.prefix.clone();
         match &self.codec {
             Codec::Avro(layout) => avro::encode(layout, json, &mut bytes)?,
-            Codec::Protobuf(message) => protobuf::encode(message, json, &mut bytes)?,
+            Codec::Protobuf { message, has_maps } => protobuf::encode(message, *has_maps, json, &mut bytes)?,
             Codec::Json(validator) => {
                 validator.check(json)?;
                 bytes.extend_from_slice(json.as_bytes());

@@ -2,6 +2,7 @@
 
 use crate::Result;
 use bigdecimal::BigDecimal;
+use serde::de::IgnoredAny;
 use serde_json::Value;
 use serde_json::value::RawValue;
 use std::collections::BTreeSet;
@@ -13,6 +14,16 @@ pub(crate) const MAX_DIGITS: u64 = 1000;
 /// Also limits the depth, and so the recursion of the callers.
 pub(crate) fn parse(json: &str) -> Result<Value> {
     serde_json::from_str(json).map_err(|error| format!("it is not JSON: {error}"))
+}
+
+/// Like [`parse`], but builds nothing if the text has too few brackets to be nested deeply.
+pub(crate) fn check(json: &str) -> Result<()> {
+    let is_shallow = json.bytes().filter(|byte| matches!(byte, b'[' | b'{')).count() < 100;
+    if is_shallow && serde_json::from_str::<IgnoredAny>(json).is_ok() {
+        Ok(())
+    } else {
+        parse(json).map(drop)
+    }
 }
 
 pub(crate) fn expected(what: &str, json: &str) -> String {

@@ -117,6 +117,7 @@ impl Accumulator {
     }
 
     pub(super) async fn run(mut self, mut commands: mpsc::Receiver<Command>) {
+        let mut received = Vec::new();
         loop {
             let due = self.next_due();
             let timer = tokio::time::sleep_until(due.unwrap_or_else(Instant::now));
@@ -125,9 +126,9 @@ impl Accumulator {
                 Some(done) = self.sending.join_next(), if !self.sending.is_empty() => {
                     self.sent(done.ok());
                 }
-                command = commands.recv() => match command {
-                    Some(command) => self.handle_command(command),
-                    None => break,
+                count = commands.recv_many(&mut received, usize::MAX) => match count {
+                    0 => break,
+                    _ => received.drain(..).for_each(|command| self.handle_command(command)),
                 },
                 () = timer, if due.is_some() => {}
             }

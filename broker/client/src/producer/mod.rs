@@ -19,6 +19,10 @@ use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex, PoisonError};
 use std::time::Duration;
 use tokio::sync::{Semaphore, mpsc, oneshot};
+use tokio::time::Instant;
+
+/// A topic's partitions are taken from the client's cache this often, instead of for each record.
+const ROUTE_MAX_AGE: Duration = Duration::from_millis(100);
 
 /// The acknowledgement that a record needs (`acks`).
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -131,7 +135,7 @@ pub struct Producer {
     options: ProducerOptions,
     commands: mpsc::Sender<Command>,
     buffer: Arc<Semaphore>,
-    sticky: Mutex<BTreeMap<String, Sticky>>,
+    routes: Mutex<BTreeMap<String, Route>>,
 }
 
 impl Producer {
@@ -143,15 +147,18 @@ impl Producer {
         let accumulator = Accumulator::new(client.clone(), options.clone(), producer_id);
         tokio::spawn(accumulator.run(queue));
         let buffer = Arc::new(Semaphore::new(options.buffer_bytes.min(u32::MAX as usize)));
-        Ok(Self { client, options, commands, buffer, sticky: Mutex::default() })
+        Ok(Self { client, options, commands, buffer, routes: Mutex::default() })
     }
 
     /// Queues a record, waiting while the buffer is full.
     ///
     /// # Errors
     /// Fails if the topic or partition does not exist, or the record is larger than the buffer.
-    pub async fn send(&self, record: OutgoingRecord) -> Result<Delivery, ClientError> {
-        let partition = self.partition_of(&record).await?;
+    pub async fn send(&self, mut record: OutgoingRecord) -> Result<Delivery, ClientError> {
+        let partition = match self.partition_of(&record) {
+            Some(partition) => partition?,
+            None => Box::pin(self.look_up_partition_of(&record)).await?,
+        };
         let bytes = record.bytes();
         if bytes > self.options.buffer_bytes {
             let limit = self.options.buffer_bytes;
@@ -163,7 +170,7 @@ impl Producer {
         let closed = || ClientError::Misuse("the producer was closed".to_owned());
         let buffer = Arc::clone(&self.buffer).acquire_many_owned(permits).await.map_err(|_| closed())?;
         let (outcome, delivery) = oneshot::channel();
-        let topic = record.topic.clone();
+        let topic = std::mem::take(&mut record.topic);
         let pending = Pending { record, bytes, outcome, _buffer: buffer };
         self.commands.send(Command::Send { topic, partition, pending }).await.map_err(|_| closed())?;
         Ok(Delivery { outcome: delivery })
@@ -181,34 +188,50 @@ impl Producer {
         }
     }
 
-    async fn partition_of(&self, record: &OutgoingRecord) -> Result<i32, ClientError> {
+    /// Returns `None` unless the topic's partitions were looked up recently.
+    fn partition_of(&self, record: &OutgoingRecord) -> Option<Result<i32, ClientError>> {
+        let mut routes = self.routes.lock().unwrap_or_else(PoisonError::into_inner);
+        let route =
+            routes.get_mut(&record.topic).filter(|route| route.looked_up_at.elapsed() < ROUTE_MAX_AGE)?;
+        Some(route.choose(record, self.options.batch_bytes))
+    }
+
+    async fn look_up_partition_of(&self, record: &OutgoingRecord) -> Result<i32, ClientError> {
         let partitions = self.client.partitions(&record.topic, self.options.create_topics).await?;
-        if let Some(requested) = record.partition {
-            if !partitions.contains(&requested) {
-                let (topic, count) = (&record.topic, partitions.len());
-                return Err(ClientError::Misuse(format!(
+        let mut routes = self.routes.lock().unwrap_or_else(PoisonError::into_inner);
+        let sticky = routes.remove(&record.topic).map(|route| route.sticky).unwrap_or_default();
+        let route = Route { partitions, sticky, looked_up_at: Instant::now() };
+        routes.entry(record.topic.clone()).or_insert(route).choose(record, self.options.batch_bytes)
+    }
+}
+
+/// The partitions of one topic, in ascending order.
+#[derive(Debug)]
+struct Route {
+    partitions: Vec<i32>,
+    sticky: Sticky,
+    looked_up_at: Instant,
+}
+
+impl Route {
+    fn choose(&mut self, record: &OutgoingRecord, batch_bytes: usize) -> Result<i32, ClientError> {
+        let (topic, count) = (&record.topic, self.partitions.len());
+        let index = match (record.partition, &record.key) {
+            (Some(requested), _) => self.partitions.binary_search(&requested).map_err(|_| {
+                ClientError::Misuse(format!(
                     "topic {topic:?} has {count} partitions; partition {requested} does not exist"
-                )));
-            }
-            return Ok(requested);
-        }
-        let index = match &record.key {
-            Some(key) => by_key(key, partitions.len()),
-            None => {
-                let mut sticky = self.sticky.lock().unwrap_or_else(PoisonError::into_inner);
-                let topic = sticky.entry(record.topic.clone()).or_default();
-                topic.next(record.bytes(), partitions.len(), self.options.batch_bytes)
-            }
+                ))
+            })?,
+            (None, Some(key)) => by_key(key, count),
+            (None, None) => self.sticky.next(record.bytes(), count, batch_bytes),
         };
-        partitions
-            .get(index)
-            .copied()
-            .ok_or_else(|| ClientError::Misuse(format!("topic {:?} has no partitions", record.topic)))
+        let partition = self.partitions.get(index).copied();
+        partition.ok_or_else(|| ClientError::Misuse(format!("topic {topic:?} has no partitions")))
     }
 }
 
 pub(crate) async fn init_producer_id(client: &Client) -> Result<(i64, i16), ClientError> {
-    let deadline = tokio::time::Instant::now() + client.options().retry_timeout;
+    let deadline = Instant::now() + client.options().retry_timeout;
     let mut backoff = crate::client::Backoff::default();
     loop {
         let request =
@@ -216,7 +239,7 @@ pub(crate) async fn init_producer_id(client: &Client) -> Result<(i64, i16), Clie
         let response = client.any().await?.send(request).await?;
         match crate::error::ApiError::check_code(response.error_code) {
             Ok(()) => return Ok((*response.producer_id, response.producer_epoch)),
-            Err(error) if error.code.is_retriable() && tokio::time::Instant::now() < deadline => {
+            Err(error) if error.code.is_retriable() && Instant::now() < deadline => {
                 backoff.wait(client, ClientError::refused("a producer id", error)).await;
             }
             Err(error) => return Err(ClientError::refused("a producer id", error)),

@@ -94,7 +94,6 @@ impl Scan<'_> {
         let mut turn = None;
         let mut unread = records.refs();
         unread.by_ref().take(*passed).for_each(drop);
-        // The record is only borrowed, because this crate is optimized for size, which makes each move slow.
         while let Some(record) = &unread.next() {
             if passed.is_multiple_of(records_per_check) {
                 let elapsed = began.elapsed();

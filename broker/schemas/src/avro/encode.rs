@@ -7,7 +7,6 @@ use bigdecimal::num_bigint::Sign;
 use ottla_decode::avro::{Clock, Layout, Meaning, Member, Node, Unit};
 use ottla_decode::hex;
 use std::cell::Cell;
-use std::collections::BTreeMap;
 use std::str::FromStr;
 use uuid::Uuid;
 
@@ -23,7 +22,7 @@ pub(crate) fn encode(layout: &Layout, text: &str, out: &mut Vec<u8>) -> Result<(
     } else if matches!(layout.nodes.get(layout.root), Some(Node::String)) && !json.starts_with('"') {
         write_with_length(text.as_bytes(), out);
     } else {
-        json_input::parse(json)?;
+        json_input::check(json)?;
         let values_left = Cell::new(json.len() + SPARE_VALUES);
         Writer { nodes: &layout.nodes, depth: 0, is_default: false, values_left: &values_left }.value(
             layout.root,
@@ -87,10 +86,13 @@ impl Writer<'_> {
     }
 
     fn record(self, fields: &[Member], json: &str, out: &mut Vec<u8>) -> Result<()> {
-        let mut given = BTreeMap::from_iter(members(json)?);
-        let values: Vec<Option<&str>> = fields.iter().map(|field| given.remove(&field.name)).collect();
-        if let Some(unknown) = given.keys().next() {
-            return Err(format!("the schema has no field {unknown:?}"));
+        let mut values: Vec<Option<&str>> = vec![None; fields.len()];
+        // The fields usually come in the schema's order, so each search begins behind the last one.
+        let mut candidates = fields.iter().enumerate().cycle();
+        for (name, value) in members(json)? {
+            let found = candidates.by_ref().take(fields.len()).find(|(_, field)| field.name == name);
+            let slot = found.and_then(|(position, _)| values.get_mut(position));
+            *slot.ok_or_else(|| format!("the schema has no field {name:?}"))? = Some(value);
         }
         for (field, value) in fields.iter().zip(values) {
             let missing = |_| format!("the field {:?} is missing, and has no usable default", field.name);

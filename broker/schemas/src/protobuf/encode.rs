@@ -13,6 +13,7 @@ use prost_reflect::{
     Cardinality, DescriptorPool, DynamicMessage, FieldDescriptor, FileDescriptor, Kind, MessageDescriptor,
 };
 use serde_json::{Map, Value, json};
+use std::collections::BTreeSet;
 
 pub(crate) fn choose(file: &FileDescriptor, name: Option<&str>) -> Result<MessageDescriptor> {
     let Some(name) = name else { return Ok(file.messages().next().ok_or("the schema has no message")?) };
@@ -35,8 +36,27 @@ pub(crate) fn write_indexes(message: &MessageDescriptor, out: &mut Vec<u8>) -> R
     Ok(())
 }
 
-pub(crate) fn encode(message: &MessageDescriptor, json: &str, out: &mut Vec<u8>) -> Result<()> {
-    json_input::parse(json)?;
+/// True if a map can occur at any depth of the message.
+pub(crate) fn has_maps(message: &MessageDescriptor) -> bool {
+    let (mut seen, mut unvisited) = (BTreeSet::new(), vec![message.clone()]);
+    while let Some(message) = unvisited.pop() {
+        if message.is_map_entry() {
+            return true;
+        }
+        if seen.insert(message.full_name().to_owned()) {
+            unvisited.extend(message.fields().filter_map(|field| field.kind().as_message().cloned()));
+        }
+    }
+    false
+}
+
+pub(crate) fn encode(
+    message: &MessageDescriptor,
+    has_maps: bool,
+    json: &str,
+    out: &mut Vec<u8>,
+) -> Result<()> {
+    json_input::check(json)?;
     let standard = standardize(message, json.trim())?;
     let mut track = serde_path_to_error::Track::new();
     let parsed = DynamicMessage::deserialize(
@@ -45,7 +65,9 @@ pub(crate) fn encode(message: &MessageDescriptor, json: &str, out: &mut Vec<u8>)
     );
     let parsed = parsed.map_err(|error| brief(serde_path_to_error::Error::new(track.path(), error)))?;
     let mut bytes = parsed.encode_to_vec();
-    sort_maps(message, &mut bytes)?;
+    if has_maps {
+        sort_maps(message, &mut bytes)?;
+    }
     out.extend(bytes);
     Ok(())
 }
@@ -159,6 +181,7 @@ fn standardize_value(kind: &Kind, json: &str) -> Result<Value> {
         Kind::Bool | Kind::String | Kind::Bytes | Kind::Enum(_) => json_input::parse(json),
         Kind::Float => float::<f32>("a float", json).map(|_| json.trim_matches('"').into()),
         Kind::Double => float::<f64>("a double", json).map(|_| json.trim_matches('"').into()),
+        _ if json.parse::<i64>().is_ok_and(|number| number != 0) => Ok(json.into()),
         _ => {
             let whole = decimal(json)
                 .ok()

@@ -4,7 +4,7 @@ mod built_in;
 mod encode;
 mod layout;
 
-pub(crate) use encode::{choose, encode, write_indexes};
+pub(crate) use encode::{choose, encode, has_maps, write_indexes};
 pub(crate) use layout::layout;
 
 use crate::{Result, Source, brief};

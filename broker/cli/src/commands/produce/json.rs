@@ -30,8 +30,10 @@ const PLAIN_EVENTS: &str = "to store each line as it is, omit --format json";
 
 /// Fills in `record`, whose partition and timestamp take precedence over those of the line.
 pub(super) fn record(line: &str, mut record: OutgoingRecord) -> anyhow::Result<OutgoingRecord> {
-    let object = Json::parse(line).map_err(|error| syntax_error(&error))?;
-    let fields = Fields::of(&object, RECORD_FIELDS).map_err(|error| anyhow!("{error}; {PLAIN_EVENTS}"))?;
+    let fields = Fields::of(line, RECORD_FIELDS).map_err(|error| match Json::parse(line) {
+        Ok(_) => anyhow!("{error}; {PLAIN_EVENTS}"),
+        Err(error) => syntax_error(&error),
+    })?;
     record.value = fields.bytes("value", "value_base64")?.with_context(|| {
         format!("the field \"value\" is missing; write \"value\":null for a tombstone; {PLAIN_EVENTS}")
     })?;
@@ -66,7 +68,7 @@ fn timestamp_ms(field: &Json<'_>, is_copy: bool) -> anyhow::Result<i64> {
 }
 
 fn header(item: &RawValue) -> anyhow::Result<(String, Option<Bytes>)> {
-    let fields = Fields::of(&Json::parse(item.get())?, HEADER_FIELDS)?;
+    let fields = Fields::of(item.get(), HEADER_FIELDS)?;
     let name = fields.get("name").and_then(|name| name.value.as_str()).context("name must be a string")?;
     Ok((name.to_owned(), fields.bytes("value", "value_base64")?.flatten()))
 }
@@ -91,10 +93,9 @@ impl<'a> Json<'a> {
 struct Fields<'a>(BTreeMap<&'static str, Json<'a>>);
 
 impl<'a> Fields<'a> {
-    fn of(object: &Json<'a>, known: &[&'static str]) -> anyhow::Result<Self> {
-        ensure!(object.value.is_object(), "not a JSON object");
+    fn of(object: &'a str, known: &[&'static str]) -> anyhow::Result<Self> {
         let mut fields = BTreeMap::new();
-        for (name, raw) in members(object.text)? {
+        for (name, raw) in members(object).ok().context("not a JSON object")? {
             let Some(name) = known.iter().find(|known| **known == name) else {
                 ensure!(
                     name != "decoded",
