@@ -15,7 +15,7 @@ from pathlib import Path
 from harness import schema
 
 from . import (acl_scenarios, clusters, console_idle, console_lists, console_schemas, console_search, container_start,
-               count_scenarios,
+               count_scenarios, durable, growth,
                disk_scenarios, failover_scenarios, far_partition, group_scenarios, job_scenarios, mirror_copy, mirror_promote, mirror_steady,
                move_scenarios, queue_scenarios, rabbitmq, report, restart_scenarios, scenarios, sharing, steady_scenarios,
                tiered_scenarios, tls_scenarios, transaction_scenarios, transaction_throughput)
@@ -37,6 +37,7 @@ CONSOLE_SCENARIOS = {"console-lists": console_lists.run, "console-search": conso
 ALL |= CONSOLE_SCENARIOS | restart_scenarios.SCENARIOS | job_scenarios.SCENARIOS
 WORK_SCENARIOS = {**count_scenarios.SCENARIOS, "sharing": sharing.run, "far-partition": far_partition.run}
 ALL |= WORK_SCENARIOS | {"container-start": container_start.run} | tiered_scenarios.SCENARIOS
+ALL |= durable.SCENARIOS | {"growth": growth.run}
 FLOORS = {**scenarios.FLOORS, **steady_scenarios.FLOORS}
 OURS_ALONE = scenarios.OURS_ALONE | clusters.OURS_ALONE | steady_scenarios.OURS_ALONE | set(move_scenarios.SCENARIOS)
 OURS_ALONE |= queue_scenarios.OURS_ALONE
@@ -53,6 +54,9 @@ def arguments():
     parser.add_argument("--warmup-seconds", type=float, default=1.0, help="of each production load")
     parser.add_argument("--rate-scale", type=float, default=1.0, help="multiplies the rates of the production loads")
     parser.add_argument("--file-system", choices=["ext4", "xfs", "overlay"], default="ext4", help="of the slow volumes")
+    parser.add_argument("--flush-delay-ms", type=float, default=0.0, help="added to each sync in the durable scenarios")
+    parser.add_argument("--durable-loads", nargs="+", choices=durable.LOADS, default=durable.LOADS, help="all by default")
+    parser.add_argument("--seed", type=int, help="of the inputs of growth; a new one by default")
     parser.add_argument("--quota-cores", type=float, default=0.1, help="of each broker in the scenario throttled")
     parser.add_argument("--down-seconds", type=float, default=5.0, help="between a broker's exit and its start in coordinator-moves")
     parser.add_argument("--scratch-volume", action="store_true", help="steady loads on a loop device, for a quick clean-up")
@@ -126,7 +130,7 @@ def plan(options):
                     continue
                 if system == "rabbitmq" and name != "jobs-acks":
                     continue
-                if system != "ottla" and name in (*CONSOLE_SCENARIOS, *tiered_scenarios.SCENARIOS, "container-start"):
+                if system != "ottla" and name in (*CONSOLE_SCENARIOS, *tiered_scenarios.SCENARIOS, "container-start", "growth"):
                     continue
                 yield number, name, system
 

@@ -62,7 +62,7 @@ def loss(_options: argparse.Namespace) -> Numbers:
 
 def _write_keys(cluster: Cluster, topic: str, records: int) -> None:
     """Each record has a key of its own, so compaction removes none."""
-    command = [cluster.brokers[1].binary(), "produce", topic, "--key-separator", ":", "-b", cluster.bootstrap]
+    command = [cluster.brokers[1].binary(), "produce", "-q", topic, "--key-separator", ":", "-b", cluster.bootstrap]
     lines = b"".join(b"%d:%s\n" % (number, b"v" * 990) for number in range(records))
     subprocess.run(command, input=lines, env=clean_environment(), timeout=TIMEOUT_SECONDS, check=True)
 

@@ -259,6 +259,21 @@ def overload(system, options):
     return out
 
 
+def fairness(system: str, _: object) -> dict[str, float]:
+    """120 producers send batches of 1.9 MB to brokers of 512 MB that sync."""
+
+    class Kind(Limited):
+        binary = staticmethod(systems.KINDS[system].binary)
+
+    with Cluster(3, SETTINGS, functools.partial(Kind, megabytes=512)) as cluster:
+        cluster.create("t", PARTITIONS, 3, {"max.message.bytes": "2000000"})
+        flood(cluster, "t", PARTITIONS, 10)
+        results = flood(cluster, "t", 120, 8, 1_900_000)
+    assert not any(error for error, _ in results), results
+    times = [seconds for _, seconds in results]
+    return {"fairness_median_s": statistics.median(times), "fairness_ratio": max(times) / statistics.median(times)}
+
+
 def create_beside(system, options):
     """The longest pause of a producer while one request creates 10,000 partitions of three replicas."""
     with running(system) as cluster:
@@ -315,7 +330,9 @@ SCENARIOS = {
     "cluster-topics": topics,
     "cluster-ten-thousand": ten_thousand,
     "cluster-overload": overload,
+    "cluster-fairness": fairness,
     "cluster-create-beside": create_beside,
     "cluster-flush": flush,
 }
 OURS_ALONE = {"cluster-restart", "cluster-topics", "cluster-ten-thousand", "cluster-overload", "cluster-create-beside", "cluster-flush"}
+OURS_ALONE |= {"cluster-fairness"}

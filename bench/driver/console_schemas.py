@@ -23,19 +23,19 @@ REPEATS = 5
 QUERIES = ("field", "digit", "text")
 
 
-def _record(title: str, /, **fields: object) -> dict[str, object]:
+def avro_record(title: str, /, **fields: object) -> dict[str, object]:
     return {"type": "record", "name": title, "fields": [{"name": name, "type": kind} for name, kind in fields.items()]}
 
 
-AVRO = _record(
+AVRO = avro_record(
     "Order",
     id="string",
     created={"type": "long", "logicalType": "timestamp-millis"},
     status="string",
-    customer=_record("Customer", id="long", email="string", verified="boolean"),
-    address=_record("Address", street="string", city="string", floor=["null", "int"]),
-    items={"type": "array", "items": _record("Item", sku="string", name="string", quantity="int", price="double")},
-    payment=_record("Payment", method="string", currency="string", reference="string", attempts="int"),
+    customer=avro_record("Customer", id="long", email="string", verified="boolean"),
+    address=avro_record("Address", street="string", city="string", floor=["null", "int"]),
+    items={"type": "array", "items": avro_record("Item", sku="string", name="string", quantity="int", price="double")},
+    payment=avro_record("Payment", method="string", currency="string", reference="string", attempts="int"),
     note="string",
 )
 PROTOBUF = """

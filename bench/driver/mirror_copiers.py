@@ -62,7 +62,8 @@ class Worker:
         path = folder / "worker.properties"
         path.write_text("".join(f"{key}={value}\n" for key, value in settings.items()))
         command = systems.BenchKafka.java("org.apache.kafka.connect.cli.ConnectStandalone", str(path))
-        command[command.index("-cp") + 1] += f":{os.environ['OTTLA_BENCH_MIRROR_MAKER']}/*"
+        folders = (os.environ[name] for name in ("OTTLA_KAFKA_LIBS", "OTTLA_BENCH_MIRROR_MAKER"))
+        command[command.index("-cp") + 1] = ":".join(f"{jars}/*" for jars in folders)
         # The worker logs only errors, which must not end up in the report.
         self.process = subprocess.Popen(command, stdout=2, preexec_fn=brokers.die_with_parent)
         atexit.register(self.process.kill)

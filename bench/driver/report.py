@@ -4,7 +4,7 @@ import statistics
 import time
 
 from . import proc
-from .targets import CLUSTER, CONSOLE, CONTAINERS, JOBS, MIRRORS, PRODUCTION, QUEUES, SINGLE, TIERED, WORK
+from .targets import ALL_TARGETS, JOBS, MIRRORS
 
 
 def _values(rounds, system, key):
@@ -36,7 +36,7 @@ def _spread(rounds, key):
 
 def markdown(rounds, command, commit):
     """The report. `rounds` is system -> list of measured dicts, one per round and scenario."""
-    others = {"baseline": "baseline", "kafka": "Kafka 4.3.1", "unavoidable": "unavoidable"}
+    others = {"baseline": "baseline", "kafka": "Kafka 4.4.0", "unavoidable": "unavoidable"}
     if "rabbitmq" in rounds:
         others["rabbitmq"] = "RabbitMQ"
     columns = ["Ottla", *others.values(), *(f"Ottla / {title.split()[0]}" for title in others.values())]
@@ -53,7 +53,7 @@ def markdown(rounds, command, commit):
         f"|---|{'--:|' * len(columns)}---|---|",
     ]
     missed = judged = 0
-    for target in SINGLE + CLUSTER + PRODUCTION + WORK + QUEUES + JOBS + MIRRORS + TIERED + CONSOLE + CONTAINERS:
+    for target in ALL_TARGETS:
         ours, baseline, kafka, floor = (median(rounds, system, target.key) for system in ("ottla", "baseline", "kafka", "unavoidable"))
         rabbitmq = median(rounds, "rabbitmq", target.key)
         if all(value is None for value in (ours, kafka, baseline, rabbitmq)):

@@ -126,7 +126,7 @@ class BenchKafka(Emptied, brokers.Kafka):
     def java(*arguments):
         heap = os.environ.get("KAFKA_HEAP", "1g")
         options = [f"-Xms{heap}", f"-Xmx{heap}", "-XX:+UseG1GC", "-XX:MaxGCPauseMillis=20"]
-        return ["java", *options, "-cp", f"{os.environ['OTTLA_KAFKA_LIBS']}/*", *arguments]
+        return ["java", *options, "-cp", f"{os.environ['OTTLA_BENCH_KAFKA']}/*", *arguments]
 
 
 KINDS = {"kafka": BenchKafka, "ottla": BenchOttla, "baseline": BenchBaseline}

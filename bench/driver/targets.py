@@ -478,3 +478,55 @@ TIERED = [
     production_target("tiered-backup-live", "off_p99_ms", "ack p99 without the backup", "ms"),
     production_target("tiered-backup-live", "p99_ratio", "ack p99 with the backup to that", limit=1.5),
 ]
+
+
+def durable_targets(load: str) -> list[Target]:
+    scenario = f"durable-{load}"
+    writes = {"to_baseline": 1 / 3} if load in ("services", "dense", "sparse") else {}
+    return [
+        production_target(scenario, "sustained", "share of the rate", better="higher", limit=0.98),
+        production_target(scenario, "writes_per_s", "device writes, with flushes", "/s", **writes),
+        production_target(scenario, "flushes_per_s", "device flushes", "/s"),
+        production_target(scenario, "amplification", "written bytes to stored", **{"limit": 1.1} if load == "large" else {}),
+        production_target(scenario, "cores", "CPU", "cores", to_kafka=0.5),
+        production_target(scenario, "cpu_ratio", "CPU to that without syncs", limit=1.25),
+        production_target(scenario, "ack_p50_ms", "ack p50", "ms"),
+        production_target(scenario, "p50_ratio", "ack p50 to twice that without syncs, plus two flushes", limit=1),
+        production_target(scenario, "p99_ratio", "the same for p99", limit=1),
+        production_target(scenario, "net_p99_ms", "ack p99, less two flushes if it syncs", "ms", to_kafka=1),
+    ]
+
+
+DURABLE = [
+    production_target("durable", "flush_ms", "a bare flush", "ms"),
+    *(target for load in ("stream", "services", "dense", "sparse", "large") for target in durable_targets(load)),
+    production_target("fairness", "median_s", "median answer to 120 producers of 1.9 MB", "s"),
+    production_target("fairness", "ratio", "slowest answer to that", limit=2),
+    production_target("durable-peak", "small_per_s", "batches of one record", "records/s", "higher", to_kafka=2),
+    production_target("durable-peak", "large_per_s", "batches of 1 MB", "records/s", "higher", to_kafka=2),
+]
+
+GROWTH_OPERATIONS = (
+    "produce", "produce_json", "produce_avro", "produce_protobuf", "consume", "consume_decoded", "consume_json",
+    "consume_avro", "consume_protobuf", "search", "topic_list", "topic_describe", "topic_create", "topic_delete",
+    "group_list", "group_describe", "members_join", "members_leave", "health", "metrics", "page_overview",
+    "page_topics", "page_groups",
+)
+GROWTH = [
+    *(
+        production_target("growth", f"{name}_{key}", f"{name.replace('_', ' ')}, {title}", unit, **limits)
+        for name in GROWTH_OPERATIONS
+        for key, title, unit, limits in (
+            ("s", "CPU at the large size", "s", {}),
+            ("factor", "to that at a tenth", "", {"limit": 12}),
+            ("to_kcat", "to kcat", "", {"limit": 1} if name in ("produce", "consume") else {}),
+        )
+    ),
+    production_target("growth", "avro_write_to_read", "writing Avro to reading it", limit=5),
+    production_target("growth", "protobuf_write_to_read", "writing Protobuf to reading it", limit=5),
+    production_target("growth", "search_mb_per_s", "search for a word, on one core", "MB/s", "higher", limit=500),
+]
+
+ALL_TARGETS = [
+    *SINGLE, *CLUSTER, *PRODUCTION, *DURABLE, *GROWTH, *WORK, *QUEUES, *JOBS, *MIRRORS, *TIERED, *CONSOLE, *CONTAINERS
+]

@@ -93,3 +93,33 @@ def volume(path: Path, size_bytes: int, journal: bool = True, kind: str = "ext4"
         stack.callback(lambda: subprocess.run(["umount", "--lazy", path], check=True))
         image.unlink()
         yield Volume(overlay_on(path) if kind == "overlay" else path, path, group, file)
+
+
+def _disk_of(folder: Path) -> Path:
+    """The entry in sysfs of the whole disk that holds `folder`."""
+    number = folder.stat().st_dev
+    entry = Path(f"/sys/dev/block/{os.major(number)}:{os.minor(number)}").resolve(strict=True)
+    return entry.parent if (entry / "partition").exists() else entry
+
+
+def device_work(folder: Path) -> tuple[int, int, int]:
+    """The writes, the flushes and the written bytes of a folder's disk so far. Linux counts a flush as a write too."""
+    fields = [int(field) for field in (_disk_of(folder) / "stat").read_text().split()]
+    return fields[4], fields[15], 512 * fields[6]
+
+
+@contextlib.contextmanager
+def limited_writes(number: int, folder: Path, writes_per_second: int, bytes_per_second: int) -> Iterator[Path]:
+    """A control group whose processes share these limits on the folder's disk. They must end within the context."""
+    device = (_disk_of(folder) / "dev").read_text().strip()
+    group = (V1 if V1.exists() else V2) / f"ottla-bench-{os.getpid()}-{number}"
+    group.mkdir()
+    try:
+        if group.parent == V1:
+            (group / "blkio.throttle.write_iops_device").write_text(f"{device} {writes_per_second}")
+            (group / "blkio.throttle.write_bps_device").write_text(f"{device} {bytes_per_second}")
+        else:
+            (group / "io.max").write_text(f"{device} wiops={writes_per_second} wbps={bytes_per_second}")
+        yield group
+    finally:
+        group.rmdir()

@@ -94,4 +94,4 @@ def _peers() -> str:
     if not control.is_file():
         sys.exit(f"bench/publish: {control} is missing; see bench/README.md#job-queues")
     java = _output("java", "--version").split()[1]
-    return f"Apache Kafka 4.3.1 on Java {java}, and RabbitMQ {_output(control, 'version')}"
+    return f"Apache Kafka 4.4.0 on Java {java}, and RabbitMQ {_output(control, 'version')}"

@@ -55,8 +55,10 @@ func main() {
 	case run == nil || *bootstrap == "" || flag.NArg() > 0:
 		flag.Usage()
 		os.Exit(2)
-	case min(*partitions, *producers, *consumers) < 1 || *recordBytes < 8:
-		log.Fatal("-partitions, -producers and -consumers must be at least 1, and -record-bytes at least 8")
+	case min(*partitions, *producers) < 1 || *recordBytes < 8:
+		log.Fatal("-partitions and -producers must be at least 1, and -record-bytes at least 8")
+	case *consumers < 0 || *consumers == 0 && *mode != "steady":
+		log.Fatal("-consumers must be at least 1, or 0 in steady")
 	case *copyAt != "" && *consumers != 1:
 		log.Fatal("-copy-at needs exactly one consumer")
 	case *work < 0 || *waiting < 0:

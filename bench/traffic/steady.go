@@ -223,6 +223,9 @@ func (l *load) OnBrokerWrite(_ kgo.BrokerMetadata, key int16, _ int, _, _ time.D
 }
 
 func percentileMs(latencies []time.Duration, percent int) float64 {
+	if len(latencies) == 0 {
+		return 0
+	}
 	slices.Sort(latencies)
 	return 1000 * latencies[len(latencies)*percent/100].Seconds()
 }

@@ -49,10 +49,10 @@ def frame(api, body, version):
     return struct.pack(">i", len(data)) + data
 
 
-def flood(cluster, topic, producers, each):
-    """Each producer sends `each` batches of 1 MB with acks=all, one at a time. Returns (error code, seconds) of all."""
+def flood(cluster, topic, producers, each, size=1_000_000):
+    """Each producer sends `each` batches of `size` with acks=all, one at a time. Returns (error code, seconds) of all."""
     leaders = {index: row["LeaderId"] for index, row in cluster.partitions(topic).items()}
-    records = batches.batch([bytes(1_000_000)])
+    records = batches.batch([bytes(size)])
     topics = {index: [{"Name": topic, "PartitionData": [{"Index": index, "Records": records}]}] for index in leaders}
     frames = {index: frame("Produce", {"Acks": -1, "TimeoutMs": 60_000, "TopicData": topics[index]}, 9) for index in leaders}
 
