@@ -57,7 +57,7 @@ impl Controller {
     /// Follows the defaults of the cluster, and the arrival of a bucket.
     pub(crate) fn adjust_backups(&self, draft: &mut Draft) {
         let image = draft.image.clone();
-        if image.supports_backups() && image.broker_without_bucket().is_none() {
+        if image.supports_backups() && image.has_bucket() {
             image.topics().keys().for_each(|topic| self.adjust_backup(draft, *topic, false));
         }
     }
@@ -67,7 +67,7 @@ impl Controller {
         let image = &draft.image;
         let is_wanted =
             image.topic(topic).is_some_and(|topic| image.wants_backup(&topic.name, &self.config.file));
-        if is_wanted == image.is_backed_up(topic) || is_wanted && image.broker_without_bucket().is_some() {
+        if is_wanted == image.is_backed_up(topic) || is_wanted && !image.has_bucket() {
             return;
         }
         // The folder may have the only copy of what such a leader lacks. A later review ends the backup.

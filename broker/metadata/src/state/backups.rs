@@ -55,6 +55,12 @@ impl Image {
         self.feature(feature::METADATA_VERSION) >= feature::BACKUPS
     }
 
+    /// False while no broker has registered, as after the recovery of a dedicated controller.
+    #[must_use]
+    pub fn has_bucket(&self) -> bool {
+        self.data_brokers().next().is_some() && self.broker_without_bucket().is_none()
+    }
+
     /// The topic's setting, which takes effect once every broker has a bucket.
     #[must_use]
     pub fn wants_backup(&self, topic: &str, file: &StaticSettings) -> bool {
