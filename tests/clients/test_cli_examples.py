@@ -140,7 +140,7 @@ def prepare(command, cluster, shell):
 
 
 def delete_topics(cluster, shell):
-    shell("ottla topic delete orders users --yes --if-exists")
+    shell("ottla topic delete orders orders-old users --yes --if-exists")
     listings = "; ".join(f"ottla topic list --names -b {broker.bootstrap}" for broker in cluster.brokers.values())
     eventually(lambda: b"orders" not in shell(listings))
 
@@ -152,7 +152,9 @@ def test_all_other_examples_succeed_on_a_cluster(tmp_path):
         "offsets.topic.num.partitions": 1,
         "transaction.state.log.num.partitions": 1,
         "transaction.partition.verification.enable": "false",
+        "ottla.tier.url": (tmp_path / "bucket").as_uri(),
     }
+    (tmp_path / "bucket").mkdir()
     commands = [command for command in help_pages() if examples(command) and command not in STANDALONE]
     with Cluster(settings=settings) as cluster:
         shell = Shell(tmp_path, cluster.bootstrap)
@@ -164,6 +166,8 @@ def test_all_other_examples_succeed_on_a_cluster(tmp_path):
             for example in examples(command):
                 # Several examples create the same thing in different ways.
                 if example.startswith("ottla topic create orders"):
+                    delete_topics(cluster, shell)
+                if example.startswith("ottla topic undelete orders"):
                     delete_topics(cluster, shell)
                 if example.startswith("ottla user create") and b"alice" in shell("ottla user list"):
                     shell("ottla user delete alice")

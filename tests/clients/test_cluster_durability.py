@@ -114,6 +114,7 @@ def test_after_a_power_outage_the_longest_log_leads(third_returns):
         for number, broker in cluster.brokers.items():
             simulate_reboot(broker)
             if number != longest:
+                broker.lose_flush_journal()
                 os.truncate(broker.segments("t")[0], 1000 * number)
         start(cluster, 1, 2)
         if third_returns:

@@ -163,6 +163,7 @@ def test_replicas_that_lose_power_together_are_compared_although_the_quorum_surv
             cluster.brokers[number].kill()
             simulate_reboot(cluster.brokers[number])
             eventually(lambda number=number: number not in cluster.sees(witness), 30)
+        cluster.brokers[last].lose_flush_journal()
         os.truncate(cluster.brokers[last].segments("t")[0], 1000)
         start(cluster, last)
         with cluster.brokers[last].wire() as wire:

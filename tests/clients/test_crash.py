@@ -132,8 +132,19 @@ def _stopped_with_records(start_broker, count=20, configs=None, way="kill"):
     return broker
 
 
+@pytest.mark.ottla_only("Kafka has no journal")
+def test_a_synced_tail_that_its_segment_has_lost_returns_from_the_journal(start_broker):
+    broker = _stopped_with_records(start_broker)
+    active = broker.segments("t")[-1]
+    os.truncate(active, active.stat().st_size - 3000)
+    broker.restart()
+    with broker.wire() as wire:
+        eventually(lambda: list_offset(wire, "t", -1)["Offset"] == 20)
+
+
 def test_a_torn_tail_is_cut_off(start_broker):
     broker = _stopped_with_records(start_broker)
+    broker.lose_flush_journal()
     active = broker.segments("t")[-1]
     with open(active, "r+b") as file:
         file.truncate(active.stat().st_size - 300)
@@ -205,6 +216,7 @@ def _flipped(start_broker, place, way, machine_restarted):
             for index in range(2):
                 assert code(produce(wire, "t", batches.batch([b"x" * 1000]), partition=index)) == "NONE"
     getattr(broker, way)()
+    broker.lose_flush_journal()
     path = broker.segments("t", 0)[0]
     data = bytearray(path.read_bytes())
     data[len(data) // 30 * 15 + FLIPS[place]] ^= 4

@@ -77,6 +77,7 @@ def test_each_power_loss_gives_a_new_producer_id_and_a_restart_does_not(start_br
         assert producer_id() == known
         broker.kill()
         simulate_reboot(broker)
+        broker.lose_flush_journal()
         os.truncate(segment, synced_bytes)
         expected += [before, after]
         assert commit_each(broker.restart(), after) == expected
@@ -100,6 +101,7 @@ def lose_power_in_transaction(broker, client, protocol, forgets=True):
     broker.kill()
     simulate_reboot(broker)
     if forgets:
+        broker.lose_flush_journal()
         os.truncate(segment, synced_bytes)
     broker.restart()
     return producer

@@ -278,6 +278,12 @@ class Broker:
         """The .log files of a partition, oldest first."""
         return sorted(self.partition_dir(topic, partition).glob("*.log"))
 
+    def lose_flush_journal(self):
+        """Keeps a broker that was killed from repairing what a test does to its latest records."""
+        for folder in self.data_dirs:
+            for path in folder.glob(".ottla_flush_journal*"):
+                path.unlink()
+
     def wire(self, **options):
         """Opens a raw protocol connection."""
         return Wire(self.bootstrap, **{"tls": self.tls, **options})
