@@ -195,6 +195,7 @@ impl Tier {
     }
 
     pub(super) async fn probe(&self) -> Result<(), TierError> {
+        let _turn = self.probing.lock().await;
         if !self.access.lock().is_probed {
             let folder = format!("probes/{}-{}", self.broker.dirs.cluster_id(), self.broker.config.node_id);
             // The same name in each attempt leaves only one object if the right to delete is missing.

@@ -161,6 +161,8 @@ pub struct Tier {
     settings: Settings,
     bucket: Arc<MeteredBucket>,
     access: Mutex<Access>,
+    /// Two probes at a time would write the same name, which some stores allow only once a second.
+    probing: tokio::sync::Mutex<()>,
     cache: Arc<Cache>,
     page_cache: PageCache,
     logs: Mutex<BTreeMap<TopicIdPartition, Arc<RemoteLog>>>,
@@ -193,6 +195,7 @@ impl Tier {
             page_cache: PageCache::default(),
             logs: Mutex::default(),
             next_serial: AtomicU64::new(0),
+            probing: tokio::sync::Mutex::default(),
             has_work: Notify::new(),
             uploads: Arc::new(Semaphore::new(UPLOADS)),
             verifications: Semaphore::new(UPLOADS),
