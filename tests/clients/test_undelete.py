@@ -203,3 +203,18 @@ def test_a_compacted_topic_with_a_damaged_object_waits_until_that_loss_is_accept
     assert table(cluster, "t") == {key: f"<{key}>" for key in "abcd" if key != lost}
     upload(cluster)
     eventually(lambda: cluster.run("cluster verify-backup"))
+
+
+def test_opting_out_erases_a_compacted_topic_from_the_bucket_only_after_its_download(start_tiered, bucket_dir):
+    cluster = start_tiered(bucket_dir.settings() | ON_REQUEST)
+    cluster.create("t", 1, 1, {"cleanup.policy": "compact"})
+    put(cluster, "t", a="1")
+    at.delete_topic(cluster, "t")
+    [path] = bucket_dir.files("/objects/")
+    content = path.read_bytes()
+    path.write_bytes(bytes(len(content)))
+    cluster.run("topic undelete t --wait 0", status=1)
+    at.configure(cluster, "t", {"ottla.backup.enable": "false"})
+    path.write_bytes(content)
+    assert table(cluster, "t") == {"a": "1"}
+    eventually(lambda: not bucket_dir.files("/objects/"), 30)

@@ -98,8 +98,7 @@ fn opting_out_keeps_the_copy_of_a_compacted_topic_until_every_leader_has_downloa
         let id = ottla_types::TopicIdPartition { topic_id: topic_id.after_undeletion(), partition };
         let leader_epoch = controller.image().partition(id).unwrap().leader_epoch;
         assert!(run(&mut controller, TierCommand::Resumed { id, leader_epoch }));
-        controller
-            .handle(1_000 * (partition as u64 + 1), Request::BrokerHeartbeat(heartbeat(&controller, 1)));
+        assert_eq!(set(&mut controller, "false"), ErrorCode::None);
     }
     assert_eq!(controller.image().retired_tiers().len(), 1);
 }
