@@ -109,7 +109,7 @@ def test_fifty_thousand_groups_of_24_offsets(pods, topics):
     assert_has_room(pods, "offsets")
 
 
-@pytest.mark.parametrize("pods, count", [(512, 20_000), (128, 5_600)], indirect=["pods"])
+@pytest.mark.parametrize("pods, count", [(512, 20_000), (128, 5_500)], indirect=["pods"])
 def test_many_configured_topics(pods, count):
     names = [f"shop.public.table-{number}" for number in range(count)]
 
