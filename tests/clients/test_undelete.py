@@ -197,7 +197,8 @@ def test_a_compacted_topic_with_a_damaged_object_waits_until_that_loss_is_accept
     assert "the deleted topic t" in cluster.run("cluster verify-backup", status=1, stream="stdout")
 
     cluster.run("topic undelete t --wait 0", status=1)
-    eventually(lambda: "unclean.leader.election.enable=true" in cluster.run("cluster health", status=1, stream="stdout"))
+    advice = "unclean.leader.election.enable=true"
+    eventually(lambda: advice in cluster.run("cluster health", status=1, stream="stdout"))
     at.configure(cluster, "t", {"unclean.leader.election.enable": "true"})
     put(cluster, "t", d="<d>")
     assert table(cluster, "t") == {key: f"<{key}>" for key in "abcd" if key != lost}
