@@ -55,6 +55,7 @@ enum Step {
     Maintain,
     /// Begins a renewal of the journal, which stays in flight until `EndRenewal`.
     BeginRenewal,
+    ContinueRenewal,
     EndRenewal,
     Kill,
     PowerLoss,
@@ -192,9 +193,9 @@ impl Fixture {
             Maintain => [NOW, NOW + 30_000].into_iter().for_each(|now| self.dirs.maintain(now)),
             BeginRenewal => {
                 let dir = log.lock().log_dir().clone();
-                let begun = [NOW, NOW + 30_000].into_iter().find_map(|now| dir.renew_journal_if_due(now));
-                self.renewal = begun.or(self.renewal.take());
+                self.renewal = dir.begin_journal_renewal().or(self.renewal.take());
             }
+            ContinueRenewal => self.renewal = self.renewal.take().and_then(JournalRenewal::step),
             EndRenewal => self.renewal.take().into_iter().for_each(JournalRenewal::finish),
             Kill | PowerLoss => self.restart(matches!(step, PowerLoss)),
         }
@@ -309,7 +310,8 @@ fn a_crash_at_any_operation_of_a_renewal_keeps_exactly_the_right_records() {
                 println!("{during:?}, operation {operation}, seed {seed}");
                 let mut fixture = Fixture::new(seed * 1_000 + operation);
                 fixture.machine.disk.crash_at(operation);
-                let result = fixture.run(&[BeginRenewal, Produce, during, Produce, EndRenewal, Produce]);
+                let result =
+                    fixture.run(&[BeginRenewal, Produce, ContinueRenewal, during, EndRenewal, Produce]);
                 let has_stopped = fixture.machine.disk.has_stopped();
                 fixture.restart(!is_killed_first);
                 fixture.run(&[Truncate, Produce, PowerLoss]).unwrap();
@@ -329,7 +331,8 @@ fn flushes_during_a_renewal_wait_for_no_segment_and_outlast_it() {
     let before = fixture.machine.disk.operations();
     fixture.sync().unwrap();
     assert_eq!(fixture.machine.disk.operations() - before, 2);
-    fixture.step(EndRenewal).unwrap();
+    fixture.run(&[ContinueRenewal; LOGS]).unwrap();
+    assert!(fixture.renewal.is_none());
     assert!(fixture.has_journal() && !fixture.machine.disk.exists(Path::new(NEXT_JOURNAL)));
     fixture.restart(true);
 }
@@ -482,7 +485,7 @@ proptest! {
                 3 => Just(Produce),
                 2 => prop::sample::select(&[Append, Append, Plan, Plan, Sync, Sync, Kill, PowerLoss][..]),
                 2 => prop::sample::select(&DISRUPTIONS[..]),
-                1 => prop::sample::select(&[BeginRenewal, EndRenewal][..]),
+                1 => prop::sample::select(&[BeginRenewal, ContinueRenewal, EndRenewal][..]),
             ],
             1..30,
         ),

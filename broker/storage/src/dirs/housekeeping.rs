@@ -151,8 +151,8 @@ impl LogDirs {
             if lacks_descriptors || dir.log_dir.is_full() {
                 // A failure takes the directory offline and is logged there.
                 let _ = dir.log_dir.drain_journal();
-            } else if let Some(renewal) = dir.log_dir.renew_journal_if_due(now) {
-                renewal.finish();
+            } else {
+                dir.log_dir.renew_journal_if_due(now);
             }
             dir.log_dir.recheck_free_space();
         }

@@ -10,12 +10,14 @@ use ottla_runtime::{pooled, spawn_blocking};
 use ottla_storage::LogDir;
 use std::collections::BTreeMap;
 use std::sync::Arc;
+use std::time::Duration;
 use tokio::sync::mpsc;
 use tokio::task::JoinSet;
 use tokio::time::Instant;
 
-/// The journal's size is checked after this many rounds, in which it usually grows by a few megabytes at most.
+/// The journal is checked after this many rounds, in which it usually grows by a few megabytes at most.
 const ROUNDS_PER_CHECK: u64 = 32;
+const RENEWAL_PAUSE: Duration = Duration::from_millis(20);
 
 /// Asks for a sync of everything that was appended so far.
 #[derive(Debug)]
@@ -97,11 +99,19 @@ async fn flush_directory(mut requests: Requests, clock: Clock) {
         run_round(&mut round, clock).await;
         rounds += 1;
         if u64::is_multiple_of(rounds, ROUNDS_PER_CHECK)
-            && let Some(log_dir) = first.log_dir().filter(|dir| dir.is_journal_large())
+            && let Some(log_dir) = first.log_dir().filter(|dir| dir.is_journal_due(clock.wall_ms()))
         {
-            let now = clock.wall_ms();
-            drop(spawn_blocking(move || log_dir.renew_journal_if_due(now).map(|renewal| renewal.finish())));
+            while tasks.try_join_next().is_some() {}
+            tasks.spawn(pooled(renew_journal(log_dir)));
         }
+    }
+}
+
+async fn renew_journal(log_dir: Arc<LogDir>) {
+    let mut renewal = spawn_blocking(move || log_dir.begin_journal_renewal()).await;
+    while let Ok(Some(running)) = renewal {
+        tokio::time::sleep(RENEWAL_PAUSE).await;
+        renewal = spawn_blocking(move || running.step()).await;
     }
 }
 

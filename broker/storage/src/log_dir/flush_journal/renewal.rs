@@ -1,7 +1,7 @@
 //! Empties the flush journal while appends continue. Those go to a successor, which replaces the journal once its
 //! segments are synced.
 
-use super::MAX_BYTES;
+use super::{Files, MAX_BYTES};
 use crate::error::DiskError;
 use crate::log_dir::LogDir;
 use crate::log_dir::bulk_sync::sync_on_threads;
@@ -14,36 +14,57 @@ use std::sync::atomic::Ordering::SeqCst;
 const RENEWAL_BYTES: u64 = MAX_BYTES / 2;
 /// or at this age, which bounds how long it keeps idle or deleted segments open.
 const RENEWAL_AGE_MS: u64 = 30_000;
-/// Few syncs at a time leave most operations of the volume to the appends.
-const SEGMENTS_PER_THREAD: usize = 2_000;
+/// The owner of a busy journal renews it at this age, in steps. The periodic check, which would not pause, comes later.
+const EARLY_AGE_MS: u64 = 25_000;
+/// A renewal stops pausing when the successor has this size.
+const URGENT_BYTES: u64 = MAX_BYTES / 8;
+const MAX_STEPS: usize = 500;
 
 /// A renewal that has begun. A log directory has at most one.
 #[derive(Debug)]
 #[must_use]
 pub struct JournalRenewal {
     log_dir: Arc<LogDir>,
+    /// Those that are not synced yet.
     segments: Vec<NamedFile>,
+    segments_per_step: usize,
+}
+
+impl Files {
+    fn is_due(&mut self, now: TimestampMs, age_ms: u64) -> bool {
+        self.current.as_mut().is_some_and(|file| {
+            now.abs_diff(*file.first_seen.get_or_insert(now)) >= age_ms || file.len_bytes() >= RENEWAL_BYTES
+        })
+    }
 }
 
 impl LogDir {
-    /// True if the journal should be renewed before the next periodic check. Never waits.
+    /// True if a journal that is being written should be renewed now. Never waits.
     #[must_use]
-    pub fn is_journal_large(&self) -> bool {
+    pub fn is_journal_due(&self, now: TimestampMs) -> bool {
         let files = self.journal.files.try_lock().filter(|_| !self.journal.is_renewing.load(SeqCst));
-        files.is_some_and(|files| files.current.as_ref().is_some_and(|it| it.len_bytes() >= RENEWAL_BYTES))
+        files.is_some_and(|mut files| files.is_due(now, EARLY_AGE_MS))
     }
 
-    /// Begins to renew the journal if it is large or old. Its age counts from the first call that finds it.
-    pub fn renew_journal_if_due(self: &Arc<Self>, now: TimestampMs) -> Option<JournalRenewal> {
+    /// Renews a journal that is large or old. Its age counts from the first check that finds it.
+    pub(crate) fn renew_journal_if_due(self: &Arc<Self>, now: TimestampMs) {
+        let is_due = self.journal.files.lock().is_due(now, RENEWAL_AGE_MS);
+        if is_due && let Some(renewal) = self.begin_journal_renewal() {
+            renewal.finish();
+        }
+    }
+
+    /// Returns `None` if nothing is left to do, or if another renewal is running.
+    pub fn begin_journal_renewal(self: &Arc<Self>) -> Option<JournalRenewal> {
         let mut files = self.journal.files.lock();
         let files = &mut *files;
-        let current = files.current.as_mut()?;
-        let is_due = now.abs_diff(*current.first_seen.get_or_insert(now)) >= RENEWAL_AGE_MS
-            || current.len_bytes() >= RENEWAL_BYTES;
-        if !is_due || self.offline_reason().is_some() || self.journal.is_renewing.swap(true, SeqCst) {
+        let current = files.current.as_ref()?;
+        if self.offline_reason().is_some() || self.journal.is_renewing.swap(true, SeqCst) {
             return None;
         }
-        let renewal = JournalRenewal { log_dir: Arc::clone(self), segments: self.journaled_segments() };
+        let segments = self.journaled_segments();
+        let segments_per_step = segments.len().div_ceil(MAX_STEPS);
+        let renewal = JournalRenewal { log_dir: Arc::clone(self), segments, segments_per_step };
         if files.previous.is_none()
             && let Ok(next) = current.create_successor(&**self.disk(), self.path())
         {
@@ -58,10 +79,30 @@ impl LogDir {
 }
 
 impl JournalRenewal {
-    /// Blocks, for thousands of segments also for seconds. A failure takes the directory offline.
+    /// Syncs a few segments, and returns the renewal unless it has ended. The caller pauses between the steps, which
+    /// leaves most operations of the volume to the appends.
+    pub fn step(mut self) -> Option<Self> {
+        let files = self.log_dir.journal.files.lock();
+        // A drain has synced all segments.
+        files.previous.as_ref()?;
+        let is_urgent = files.current.iter().any(|it| it.len_bytes() >= URGENT_BYTES);
+        drop(files);
+        if is_urgent || self.segments.len() <= self.segments_per_step {
+            self.finish();
+            return None;
+        }
+        let some = self.segments.split_off(self.segments.len() - self.segments_per_step);
+        sync_on_threads(&some, 1)
+            .inspect_err(|error| self.log_dir.fail(&error.to_string()))
+            .ok()
+            .map(|()| self)
+    }
+
+    /// Does all the remaining work. A failure takes the directory offline.
     pub fn finish(self) {
-        let synced = sync_on_threads(&self.segments, self.segments.len().div_ceil(SEGMENTS_PER_THREAD));
-        if let Err(error) = synced.and_then(|()| self.discard_previous()) {
+        if let Err(error) =
+            sync_on_threads(&self.segments, self.segments_per_step).and_then(|()| self.discard_previous())
+        {
             self.log_dir.fail(&error.to_string());
         }
     }
