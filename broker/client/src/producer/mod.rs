@@ -168,11 +168,21 @@ impl Producer {
         }
         let permits = u32::try_from(bytes).unwrap_or(u32::MAX);
         let closed = || ClientError::Misuse("the producer was closed".to_owned());
-        let buffer = Arc::clone(&self.buffer).acquire_many_owned(permits).await.map_err(|_| closed())?;
+        // Most records need not wait, and are spared the futures for that.
+        let buffer = match Arc::clone(&self.buffer).try_acquire_many_owned(permits) {
+            Ok(buffer) => buffer,
+            Err(_) => {
+                Box::pin(Arc::clone(&self.buffer).acquire_many_owned(permits)).await.map_err(|_| closed())?
+            }
+        };
+        let slot = match self.commands.try_reserve() {
+            Ok(slot) => slot,
+            Err(_) => Box::pin(self.commands.reserve()).await.map_err(|_| closed())?,
+        };
         let (outcome, delivery) = oneshot::channel();
         let topic = std::mem::take(&mut record.topic);
         let pending = Pending { record, bytes, outcome, _buffer: buffer };
-        self.commands.send(Command::Send { topic, partition, pending }).await.map_err(|_| closed())?;
+        slot.send(Command::Send { topic, partition, pending });
         Ok(Delivery { outcome: delivery })
     }
 

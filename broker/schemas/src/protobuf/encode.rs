@@ -57,19 +57,24 @@ pub(crate) fn encode(
     out: &mut Vec<u8>,
 ) -> Result<()> {
     json_input::check(json)?;
-    let standard = standardize(message, json.trim())?;
-    let mut track = serde_path_to_error::Track::new();
-    let parsed = DynamicMessage::deserialize(
-        message.clone(),
-        serde_path_to_error::Deserializer::new(standard, &mut track),
-    );
-    let parsed = parsed.map_err(|error| brief(serde_path_to_error::Error::new(track.path(), error)))?;
+    let parsed = match DynamicMessage::deserialize(message.clone(), standardize(message, json.trim())?) {
+        Ok(parsed) => parsed,
+        Err(_) => parse_with_paths(message, standardize(message, json.trim())?)?,
+    };
     let mut bytes = parsed.encode_to_vec();
     if has_maps {
         sort_maps(message, &mut bytes)?;
     }
     out.extend(bytes);
     Ok(())
+}
+
+/// Is slower, but an error names its field.
+fn parse_with_paths(message: &MessageDescriptor, standard: Value) -> Result<DynamicMessage> {
+    let mut track = serde_path_to_error::Track::new();
+    let input = serde_path_to_error::Deserializer::new(standard, &mut track);
+    let parsed = DynamicMessage::deserialize(message.clone(), input);
+    parsed.map_err(|error| brief(serde_path_to_error::Error::new(track.path(), error)))
 }
 
 /// The library writes the entries of a map in a random order, but equal keys of records need equal bytes.

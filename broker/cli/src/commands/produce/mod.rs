@@ -46,7 +46,7 @@ are value or value_base64, and optionally key or key_base64, headers, partition 
 To store JSON events as they are, use the default format.";
 
 /// Beyond this many unacknowledged records, the command waits for the oldest one.
-const MAX_IN_FLIGHT: usize = 100_000;
+const MAX_IN_FLIGHT: usize = 30_000;
 /// The size of the producer's buffer, which a record must fit into.
 const MAX_RECORD_BYTES: usize = 32 << 20;
 /// In JSON, one byte of a record can take six.
@@ -293,7 +293,10 @@ impl Sender<'_> {
     }
 
     async fn send(&self, mut record: OutgoingRecord, line: Option<u64>) -> anyhow::Result<()> {
-        let slot = self.sent.reserve().await?;
+        let slot = match self.sent.try_reserve() {
+            Ok(slot) => slot,
+            Err(_) => Box::pin(self.sent.reserve()).await?,
+        };
         let names_partition = record.partition != self.args.partition;
         if let Some(placement) = &self.placement {
             placement.place(&mut record)?;
