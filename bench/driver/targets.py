@@ -510,7 +510,11 @@ GROWTH_OPERATIONS = (
     "produce", "produce_json", "produce_avro", "produce_protobuf", "consume", "consume_decoded", "consume_json",
     "consume_avro", "consume_protobuf", "search", "topic_list", "topic_describe", "topic_create", "topic_delete",
     "group_list", "group_describe", "members_join", "members_leave", "health", "metrics", "page_overview",
-    "page_topics", "page_groups",
+    "page_topics", "page_groups", "export", "recompress", "produce_keyed", "compaction", "rebalance_plan",
+    "start_after_kill", "classic_join", "acl_add", "acl_list", "user_create", "user_list", "scram_logins",
+    "tls_handshakes", "transactions", "transaction_list", "queue_list", "page_queues", "produce_delayed",
+    "queue_describe", "queue_jobs", "queue_purge", "backup", "backup_verify", "undelete", "consume_bucket",
+    "mirror_copy", "mirror_verify",
 )
 GROWTH = [
     *(
