@@ -107,7 +107,7 @@ def arguments():
     if not planned:
         parser.error("none of these scenarios applies to these systems")
     if "rabbitmq" in planned and not rabbitmq.SERVER.is_file():
-        parser.error(f"{rabbitmq.SERVER} is missing: install rabbitmq-server, or pass --systems kafka ottla")
+        parser.error(f"{rabbitmq.SERVER} is missing: install micromamba, or pass --systems kafka ottla")
     if "baseline" in options.systems or "tiered-off" in only:
         if not (options.baseline and options.baseline.is_file()):
             parser.error("--baseline must name a binary of Ottla")

@@ -271,7 +271,8 @@ def fairness(system: str, _: object) -> dict[str, float]:
         results = flood(cluster, "t", 120, 8, 1_900_000)
     assert not any(error for error, _ in results), results
     times = [seconds for _, seconds in results]
-    return {"fairness_median_s": statistics.median(times), "fairness_ratio": max(times) / statistics.median(times)}
+    median, slowest = statistics.median(times), max(times)
+    return {"fairness_median_s": median, "fairness_slowest_s": slowest, "fairness_ratio": slowest / median}
 
 
 def create_beside(system, options):

@@ -101,6 +101,7 @@ def steady(system: str, options: argparse.Namespace) -> Numbers:
         numbers = synced.get(name, plain)
         numbers["net_p99_ms"] = numbers["ack_p99_ms"] - (2 * flush_ms if synced else 0)
         if synced:
+            numbers |= prefixed("unsynced", plain)
             numbers["cpu_ratio"] = numbers["cores"] / plain["cores"]
             for key in ("p50", "p99"):
                 numbers[f"{key}_ratio"] = numbers[f"ack_{key}_ms"] / (2 * plain[f"ack_{key}_ms"] + 2 * flush_ms)

@@ -45,10 +45,10 @@ def _measure(
         if starting.done():
             starting.result()
         copied = (_stored_bytes(copier.cluster, topic) - before) / replicas
+        release(copied * replicas)
         return copied if copied >= share * size_bytes else 0
 
-    systems.back_pages(size_bytes * replicas)
-    with ThreadPoolExecutor() as pool:
+    with systems.reserved_pages(size_bytes * replicas) as release, ThreadPoolExecutor() as pool:
         starting = pool.submit(start, topic)
         first = eventually(lambda: copied_beyond(FIRST_SHARE), TIMEOUT_SECONDS, pause=0.02)
         with (
@@ -97,6 +97,25 @@ def _measuring(client: subprocess.Popen[str]) -> Iterator[None]:
     print(file=client.stdin, flush=True)
 
 
+def _read_files(topic: str, mb_per_s: float) -> None:
+    """Reads the source's files at a steady rate, and discards the bytes."""
+    due = time.monotonic()
+    for path in mirror_source.broker().data_dirs[0].glob(f"{topic}-*/*.log"):
+        with path.open("rb", buffering=0) as file:
+            while block := file.read(1 << 20):
+                due += len(block) / 1e6 / mb_per_s
+                time.sleep(max(0, due - time.monotonic()))
+
+
+def _beside_plain_read(bootstrap: str, topic: str, mb_per_s: float) -> Numbers:
+    with traffic.started(LOCAL, bootstrap=bootstrap, gated=True, seconds=TIMEOUT_SECONDS) as client:
+        systems.next_report(client)
+        with _measuring(client):
+            _read_files(topic, mb_per_s)
+        _begin, _end, beside = (systems.next_report(client) for _ in range(3))
+    return dict(beside)
+
+
 def _beside_local_load(system: str, topic: str, size_bytes: int) -> Numbers:
     with mirror_copiers.running(system, replicas=3) as copier:
         bootstrap = copier.cluster.bootstrap
@@ -109,11 +128,14 @@ def _beside_local_load(system: str, topic: str, size_bytes: int) -> Numbers:
             copy = _measure(copier, topic, size_bytes, copier.start, 3, _measuring(client))
             _begin, _end, beside = (systems.next_report(client) for _ in range(3))
         mirror_source.wait_copied(copier.cluster, topic, PARTITIONS)
+        os.sync()
+        reading = _beside_plain_read(bootstrap, topic, copy["mb_per_s"])
     return {
         **prefixed("replicated", copy),
         "alone_p99_ms": alone["ack_p99_ms"],
         "beside_p99_ms": beside["ack_p99_ms"],
-        "p99_ratio": beside["ack_p99_ms"] / alone["ack_p99_ms"],
+        "read_p99_ms": reading["ack_p99_ms"],
+        "p99_ratio": beside["ack_p99_ms"] / reading["ack_p99_ms"],
     }
 
 

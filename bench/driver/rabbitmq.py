@@ -13,8 +13,8 @@ from harness.waiting import eventually
 
 from . import systems
 
-# The wrappers on Debian's PATH would switch to the service's user and directories.
-SCRIPTS = Path(os.environ.get("OTTLA_BENCH_RABBITMQ", "/usr/lib/rabbitmq/bin"))
+PREFIX = Path(os.environ.get("OTTLA_BENCH_RABBITMQ", ""))
+SCRIPTS = PREFIX / "lib/rabbitmq/sbin"
 SERVER = SCRIPTS / "rabbitmq-server"
 NAMES = [f"bench{number}@localhost" for number in (1, 2, 3)]
 START_SECONDS = 180
@@ -83,7 +83,7 @@ def running() -> Iterator[list[Node]]:
     cookie.write_text(secrets.token_hex(16))
     cookie.chmod(0o400)
     environment = {
-        "PATH": os.environ["PATH"],
+        "PATH": f"{PREFIX}/bin:{os.environ['PATH']}",
         "HOME": str(folder),
         "LANG": "C.UTF-8",
         "ERL_EPMD_ADDRESS": "127.0.0.1",

@@ -3,13 +3,14 @@
 import atexit
 import contextlib
 import json
+import mmap
 import os
 import shutil
 import statistics
 import subprocess
 import tempfile
 import time
-from collections.abc import Sequence
+from collections.abc import Callable, Iterator, Sequence
 from pathlib import Path
 
 from harness import brokers
@@ -68,6 +69,19 @@ def back_pages(count):
         for _ in range(count // len(block) + 1):
             scratch.write(block)
     path.unlink()
+
+
+@contextlib.contextmanager
+def reserved_pages(count: int) -> Iterator[Callable[[float], None]]:
+    """Like `back_pages`, for longer measurements. The yielded function takes the bytes that were written so far, and
+    frees the pages for the next ones."""
+    ahead = 100_000_000
+    with mmap.mmap(-1, count, flags=mmap.MAP_PRIVATE | mmap.MAP_POPULATE) as memory:
+
+        def release(written: float) -> None:
+            memory.madvise(mmap.MADV_DONTNEED, 0, min(count, ahead + int(written)))
+
+        yield release
 
 
 def launch(system, settings=None):
