@@ -153,6 +153,8 @@ def main():
                 job_scenarios.stop_clusters()
             if name != "steady":
                 steady_scenarios.stop_clusters()
+            if name != "durable":
+                durable.stop_clusters()
             numbers = ALL[name](system, options)
         except Exception:  # noqa: BLE001 one failed measurement must not cost the others
             failures += 1
@@ -183,5 +185,6 @@ def main():
 try:
     main()
 finally:
+    durable.stop_clusters()
     steady_scenarios.stop_clusters()
     job_scenarios.stop_clusters()

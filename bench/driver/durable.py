@@ -2,6 +2,7 @@
 
 import argparse
 import contextlib
+import itertools
 import os
 import statistics
 import sys
@@ -32,6 +33,15 @@ PEAK_PARTITIONS = 12
 WRITES_PER_SECOND, BYTES_PER_SECOND = 3000, 125_000_000
 SYNCED = {"log.flush.interval.messages": 1}
 
+_numbers = itertools.count()
+_reused = contextlib.ExitStack()
+_warm_kafka: list[Cluster] = []
+
+
+def stop_clusters() -> None:
+    _warm_kafka.clear()
+    _reused.close()
+
 
 def _bare_flush_ms(options: argparse.Namespace) -> float:
     times = []
@@ -56,7 +66,7 @@ def _cluster(system: str, settings: dict[str, int], options: argparse.Namespace)
 
     with contextlib.ExitStack() as stack:
         limits = (folder, WRITES_PER_SECOND, BYTES_PER_SECOND)
-        groups = [stack.enter_context(volumes.limited_writes(number, *limits)) for number in range(3)]
+        groups = [stack.enter_context(volumes.limited_writes(next(_numbers), *limits)) for _ in range(3)]
         cluster = stack.enter_context(Cluster(3, clusters.SETTINGS | settings, make))
         steady_scenarios.warm_up(system, options, bootstrap=cluster.bootstrap)
         for group, pid in zip(groups, clusters.pids(cluster), strict=True):
@@ -79,7 +89,8 @@ def _measure(cluster: Cluster, name: str, options: argparse.Namespace) -> Number
     shape = LOADS[name].scaled(options.rate_scale)
     out: Numbers = {}
     os.sync()
-    out |= traffic.measure(shape, _device_rates(out), topic=name, **steady_scenarios.measured_flags(cluster, options))
+    flags = steady_scenarios.measured_flags(cluster, options)
+    out |= traffic.measure(shape, _device_rates(out), topic=f"{name}-{next(_numbers)}", **flags)
     out["sustained"] = out.pop("acks_per_s") / shape.rate
     out["amplification"] = 1e6 * out["written_mb_per_s"] / (3 * out["sustained"] * shape.rate * shape.record_bytes)
     print(f"    {name}: {' '.join(f'{key}={value:.3g}' for key, value in out.items())}", file=sys.stderr, flush=True)
@@ -87,7 +98,12 @@ def _measure(cluster: Cluster, name: str, options: argparse.Namespace) -> Number
 
 
 def _loads(system: str, settings: dict[str, int], options: argparse.Namespace) -> dict[str, Numbers]:
-    with _cluster(system, settings, options) as cluster:
+    with contextlib.ExitStack() as stack:
+        if system == "kafka" and options.reuse_clusters:
+            _warm_kafka[:] = _warm_kafka or [_reused.enter_context(_cluster(system, settings, options))]
+            cluster = _warm_kafka[0]
+        else:
+            cluster = stack.enter_context(_cluster(system, settings, options))
         return {name: _measure(cluster, name, options) for name in LOADS if name in options.durable_loads}
 
 

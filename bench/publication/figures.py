@@ -36,6 +36,23 @@ QUEUES = [
     Figure("100 workers, 10 ms of work, order per key", "queues", "jobs_order_100_per_s", "jobs/s"),
 ]
 
+DURABLE = [
+    *(
+        Figure(f"{title}, {what}", "durable-light", f"durable_{load}_{key}", unit, paced_load=f"durable_{load}")
+        for load, title in (
+            ("dense", "200 records/s to 6 partitions"),
+            ("services", "400 records/s from 200 producers"),
+            ("stream", "4,000 records/s to 100 partitions"),
+            ("large", "12 MB/s in batches of 100 kB"),
+        )
+        for what, key, unit in (("CPU", "cores", "cores"), ("p99", "ack_p99_ms", "ms"))
+    ),
+]
+DURABLE_PEAK = [
+    Figure("Batches of one record of 300 B", "durable-peak", "durable_peak_small_per_s", "records/s"),
+    Figure("Batches of 1 MB", "durable-peak", "durable_peak_large_per_s", "MB/s", 0.001),
+]
+
 LARGE_BATCHES = {
     "produce": "Producing",
     "consume": "Consuming",
@@ -106,13 +123,89 @@ WEAK: list[Compared] = [
         Figure("p99 while only `cat` reads the same volumes", "disks", "live_plain_reads_ack_p99_ms", "ms"),
         Reference("before", "live_plain_reads_alone_ack_p99_ms"),
     ),
+]
+DURABLE_COSTS: list[Compared] = [
+    *(
+        (
+            Figure(f"{title}, {what}", "durable", f"durable_{load}_{key}", unit),
+            None if key == "writes_per_s" else Reference("without syncs", f"durable_{load}_unsynced_{key}"),
+        )
+        for load, title in (
+            ("dense", "1,000 records/s to 6 partitions"),
+            ("sparse", "1,000 records/s to 3,000 partitions"),
+            ("services", "2,000 records/s from 200 producers"),
+            ("stream", "20,000 records/s to 100 partitions"),
+            ("large", "60 MB/s in batches of 100 kB"),
+        )
+        for what, key, unit in (
+            ("CPU", "cores", "cores"),
+            ("p99", "ack_p99_ms", "ms"),
+            ("device writes", "writes_per_s", "a second"),
+        )
+    ),
+]
+FAIRNESS: list[Compared] = [
+    (
+        Figure("Slowest answer to 120 producers of 1.9 MB batches", "fairness", "fairness_slowest_s", "s"),
+        Reference("for the median answer", "fairness_median_s"),
+    ),
     (
         Figure("p99 during the first copy of a mirror", "mirror", "mirror_copy_beside_p99_ms", "ms"),
-        Reference("before", "mirror_copy_alone_p99_ms"),
+        Reference("beside a plain read at its rate", "mirror_copy_read_p99_ms"),
     ),
     (
-        Figure("One request to 1,000 partitions with `flush.messages=1`", "flush", "flush_2_ms", "ms"),
-        Reference("without flushing", "no_flush_2_ms"),
+        Figure("The rate of that copy", "mirror", "mirror_copy_replicated_mb_per_s", "MB/s"),
+        Reference("to one replica without producers", "mirror_copy_mb_per_s"),
     ),
-    (Figure("Slowest response of overloaded brokers with 512 MB", "overload", "overload_512_worst_s", "s"), None),
 ]
+COMMANDS: list[Compared] = [
+    *(
+        (Figure(title, "growth", f"growth_{name}_s", "s"), Reference(other_title, f"growth_{other}_s"))
+        for title, name, other_title, other in (
+            ("`ottla produce`", "produce", "with kcat", "produce_kcat"),
+            ("`ottla consume`", "consume", "with kcat", "consume_kcat"),
+            ("Writing them as Avro", "produce_avro", "for reading", "consume_avro"),
+            ("Writing them as Protobuf", "produce_protobuf", "for reading", "consume_protobuf"),
+        )
+    ),
+    (Figure("The console's search for a word", "growth", "growth_search_mb_per_s", "MB a CPU second"), None),
+]
+BACKUP: list[Compared] = [
+    (Figure("Restoring 100 compacted topics of 1 GB in all", "backup", "tiered_backup_restore_s", "s"), None),
+    (
+        Figure("Undeleting a topic of 1 GB", "backup", "tiered_backup_undelete_large_s", "s"),
+        Reference("for 1 MB", "tiered_backup_undelete_small_s"),
+    ),
+    (
+        Figure("p99 of one producer at 500 records/s", "backup", "tiered_backup_live_on_p99_ms", "ms"),
+        Reference("without the backup", "tiered_backup_live_off_p99_ms"),
+    ),
+]
+
+# The tables of the manual's page, by the names of their marks.
+BESIDE_PEERS = {
+    "one-broker": ONE_BROKER,
+    "three-brokers": THREE_BROKERS,
+    "durable": DURABLE,
+    "durable-peak": DURABLE_PEAK,
+    "queues": QUEUES,
+}
+BESIDE_REFERENCES = {
+    "durable-costs": DURABLE_COSTS,
+    "tiered": TIERED,
+    "backup": BACKUP,
+    "commands": COMMANDS,
+    "fairness": FAIRNESS,
+    "weak": WEAK,
+}
+SECTIONS = {
+    "One broker": ["one-broker"],
+    "Three brokers": ["three-brokers"],
+    "Waiting for the disk": ["durable", "durable-peak", "durable-costs"],
+    "Queues": ["queues"],
+    "Tiered storage": ["tiered"],
+    "The backup": ["backup"],
+    "The CLI and the console": ["commands"],
+    "Overload and mirrors": ["fairness"],
+    "Where Ottla is weak": ["weak"],
+}

@@ -13,7 +13,6 @@ from pathlib import Path
 from .results import MIN_ROUNDS, ROOT, Results, Rounds, Run, Setup
 
 SCRATCH = ROOT / "bench/results/publication"
-RABBITMQ_SCRIPTS = Path(os.environ.get("OTTLA_BENCH_RABBITMQ", "/usr/lib/rabbitmq/bin"))
 # The arguments of bench/run, by the name that figures refer to.
 RUNS = {
     "start": "--only start",
@@ -27,8 +26,13 @@ RUNS = {
     "small": "--only services --systems ottla --seconds 5",
     "disks": "--only backfill-tls live-copy live-plain-reads --systems ottla --seconds 5",
     "mirror": "--only mirror-copy --systems ottla",
-    "overload": "--only cluster-overload --systems ottla",
-    "flush": "--only cluster-flush --systems ottla --idle-seconds 2",
+    "fairness": "--only cluster-fairness --systems ottla",
+    "durable": "--only durable --systems ottla --seconds 5",
+    "durable-light": "--only durable --durable-loads dense services stream large --rate-scale 0.2 --seconds 5"
+    " --reuse-clusters --jvm-warmup-seconds 240",
+    "durable-peak": "--only durable-peak",
+    "growth": "--only growth",
+    "backup": "--only tiered-backup-restore tiered-backup-undelete tiered-backup-live --systems ottla --seconds 4",
     "tiered": "--only tiered-live tiered-consumer --systems ottla",
     "tiered-light": "--only tiered-live --systems ottla --tiered-scale 0.25",
     "tiered-costs": "--only tiered-replace tiered-requests --systems ottla --tiered-scale 0.25",
@@ -39,19 +43,17 @@ def measure(only: list[str] | None, resume: bool) -> Results:
     """With `only`, the other runs are the stored ones."""
     if os.geteuid() != 0:
         sys.exit("bench/publish: the scenarios with slow volumes need root")
-    peers = _peers()
     SCRATCH.mkdir(parents=True, exist_ok=True)
     binary = _binary()
     build = _output(binary, "--version").removeprefix("ottla ")
-    setup = Setup(version=build.split()[0], machine=_machine(), cores=len(os.sched_getaffinity(0)), peers=peers)
-    try:
-        runs = Results.load().runs_to_keep(setup) if only else {}
-    except ValueError as error:
-        sys.exit(f"bench/publish: {error}; measure all runs, without --only")
+    version, commit = build.removesuffix(")").split(" (")
+    program = f"Ottla at commit {commit}" if "OTTLA_BIN" in os.environ else f"Ottla {version}, as its static binary"
+    setup = Setup(program, _machine(), len(os.sched_getaffinity(0)), _peers())
+    runs = Results.load().runs if only else {}
     for name in only or RUNS:
         rounds = _run(binary, RUNS[name], resume)
-        runs[name] = Run(build, datetime.date.today().isoformat(), rounds)
-    return Results(setup, runs)
+        runs[name] = Run(build, datetime.date.today().isoformat(), setup, rounds)
+    return Results(runs)
 
 
 def _output(*command: str | Path) -> str:
@@ -90,8 +92,5 @@ def _machine() -> str:
 
 
 def _peers() -> str:
-    control = RABBITMQ_SCRIPTS / "rabbitmqctl"
-    if not control.is_file():
-        sys.exit(f"bench/publish: {control} is missing; see bench/README.md#job-queues")
     java = _output("java", "--version").split()[1]
-    return f"Apache Kafka 4.4.0 on Java {java}, and RabbitMQ {_output(control, 'version')}"
+    return f"Apache Kafka 4.4.0 on Java {java}, and RabbitMQ 4.2.5"

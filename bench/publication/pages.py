@@ -2,27 +2,20 @@
 
 import dataclasses
 import re
-import textwrap
 from pathlib import Path
 
 from . import figures
-from .results import ROOT, Figure, Results, number
-
-COLUMNS = 110
+from .results import ROOT, Figure, Results, Setup, number
 
 
 def render(results: Results) -> dict[Path, str]:
     """Returns the new text of each page."""
+    tables = {
+        name: _comparison(results, "Measurement", shown) for name, shown in figures.BESIDE_PEERS.items()
+    } | {name: _beside_references(results, shown) for name, shown in figures.BESIDE_REFERENCES.items()}
     parts = {
         ROOT / "README.md": {"headlines": _comparison(results, "One broker", figures.HEADLINES)},
-        ROOT / "docs/concepts/performance.md": {
-            "one-broker": _comparison(results, "Measurement", figures.ONE_BROKER),
-            "three-brokers": _comparison(results, "Measurement", figures.THREE_BROKERS),
-            "queues": _comparison(results, "Measurement", figures.QUEUES),
-            "tiered": _beside_references(results, figures.TIERED),
-            "weak": _beside_references(results, figures.WEAK),
-            "setup": _setup(results),
-        },
+        ROOT / "docs/concepts/performance.md": tables | {"setup": _setups(results)},
     }
     return {path: fill(path.read_text(), contents) for path, contents in parts.items()}
 
@@ -68,12 +61,17 @@ def _beside_references(results: Results, shown: list[figures.Compared]) -> str:
     return _table(["Measurement", "Ottla", "For comparison"], rows)
 
 
-def _setup(results: Results) -> str:
-    setup = results.setup
-    dates = sorted({run.date for run in results.runs.values()})
-    period = f"on {dates[0]}" if len(dates) == 1 else f"between {dates[0]} and {dates[-1]}"
-    text = (
-        f"The figures were measured {period} with the static binary of Ottla {setup.version}, {setup.peers}. "
-        f"All brokers and clients shared one machine with {setup.cores} cores ({setup.machine})."
-    )
-    return textwrap.fill(text, COLUMNS)
+def _setups(results: Results) -> str:
+    tables = figures.BESIDE_PEERS | {
+        name: [figure for figure, _ in shown] for name, shown in figures.BESIDE_REFERENCES.items()
+    }
+    sections: dict[Setup, list[str]] = {}
+    for title, names in figures.SECTIONS.items():
+        setup = results.setup_of(figure for name in names for figure in tables[name])
+        sections.setdefault(setup, []).append(title)
+    rows = ["| Sections | Programs | Machine | Measured |", "|---|---|---|---|"]
+    for setup, titles in sections.items():
+        date = max(run.date for run in results.runs.values() if run.setup == setup)
+        machine = f"{setup.cores} cores, {setup.machine}"
+        rows.append(f"| {'; '.join(titles)} | {setup.program}; {setup.peers} | {machine} | {date} |")
+    return "\n".join(rows)

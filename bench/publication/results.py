@@ -4,6 +4,7 @@ import dataclasses
 import json
 import re
 import statistics
+from collections.abc import Iterable
 from pathlib import Path
 
 ROOT = Path(__file__).resolve().parents[2]
@@ -42,9 +43,9 @@ class Summary:
 
 @dataclasses.dataclass(frozen=True)
 class Setup:
-    """What all published runs have in common."""
+    """What the runs of one table have in common."""
 
-    version: str
+    program: str
     machine: str
     cores: int
     peers: str
@@ -54,24 +55,26 @@ class Setup:
 class Run:
     build: str
     date: str
+    setup: Setup
     rounds: Rounds
 
 
 @dataclasses.dataclass(frozen=True)
 class Results:
-    setup: Setup
     runs: dict[str, Run]
 
     @staticmethod
     def load() -> Results:
-        stored = json.loads(STORED.read_text())
-        return Results(Setup(**stored["setup"]), {name: Run(**run) for name, run in stored["runs"].items()})
+        stored = json.loads(STORED.read_text())["runs"]
+        return Results({name: Run(**run | {"setup": Setup(**run["setup"])}) for name, run in stored.items()})
 
-    def runs_to_keep(self, setup: Setup) -> dict[str, Run]:
-        """The manual names one setup for all figures, so the runs of another one cannot stay."""
-        if setup != self.setup:
-            raise ValueError(f"the other runs were measured with {self.setup}, and not with {setup}")
-        return self.runs
+    def setup_of(self, figures: Iterable[Figure]) -> Setup:
+        """The manual names one setup for each table."""
+        names = sorted({figure.run for figure in figures})
+        setups = {self.runs[name].setup for name in names}
+        if len(setups) != 1:
+            raise ValueError(f"the runs {', '.join(names)} share a table, so measure them together")
+        return setups.pop()
 
     def store(self) -> None:
         text = json.dumps(dataclasses.asdict(self), indent=1)
@@ -87,14 +90,15 @@ class Results:
         values = [value * figure.factor for value in measured[figure.key]]
         if len(values) < MIN_ROUNDS:
             raise ValueError(f"{figure.key} of {system} has fewer than {MIN_ROUNDS} rounds")
-        if figure.paced_load and not self._sustains(measured, figure.paced_load):
+        if figure.paced_load and not _sustains(measured, figure.paced_load, self.runs[figure.run].setup.cores):
             return None
         return Summary(statistics.median(values), min(values), max(values))
 
-    def _sustains(self, measured: dict[str, list[float]], load: str) -> bool:
-        rounds = zip(measured[f"{load}_cores"], measured[f"{load}_client_cores"], strict=True)
-        busy_share = max(brokers + client for brokers, client in rounds) / self.setup.cores
-        return min(measured[f"{load}_sustained"]) >= MIN_ACKNOWLEDGED_SHARE and busy_share <= MAX_BUSY_SHARE
+
+def _sustains(measured: dict[str, list[float]], load: str, cores: int) -> bool:
+    rounds = zip(measured[f"{load}_cores"], measured[f"{load}_client_cores"], strict=True)
+    busy_share = max(brokers + client for brokers, client in rounds) / cores
+    return min(measured[f"{load}_sustained"]) >= MIN_ACKNOWLEDGED_SHARE and busy_share <= MAX_BUSY_SHARE
 
 
 def number(value: float) -> str:

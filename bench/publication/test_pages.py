@@ -13,7 +13,7 @@ SETUP = Setup("0.5.0", "a machine", 2, "Kafka")
 
 
 def results(**changes):
-    return Results(SETUP, {"run": Run("0.5.0 (abc)", "2027-01-01", {"kafka": STEADY | changes})})
+    return Results({"run": Run("0.5.0 (abc)", "2027-01-01", SETUP, {"kafka": STEADY | changes})})
 
 
 def shown(**changes):
@@ -34,11 +34,13 @@ def test_two_rounds_are_too_few():
         shown(live_p99=[1, 2])
 
 
-@pytest.mark.parametrize("change", [{"version": "0.6.0"}, {"machine": "another"}, {"cores": 8}, {"peers": "others"}])
-def test_runs_are_kept_only_beside_those_of_the_same_setup(change):
-    assert list(results().runs_to_keep(SETUP)) == ["run"]
-    with pytest.raises(ValueError, match="the other runs were measured with"):
-        results().runs_to_keep(dataclasses.replace(SETUP, **change))
+@pytest.mark.parametrize("change", [{"program": "0.6.0"}, {"machine": "another"}, {"cores": 8}, {"peers": "others"}])
+def test_a_table_shows_only_runs_of_one_setup(change):
+    run = results().runs["run"]
+    mixed = Results({"run": run, "other": dataclasses.replace(run, setup=dataclasses.replace(SETUP, **change))})
+    assert mixed.setup_of([P99]) == SETUP
+    with pytest.raises(ValueError, match="the runs other, run share a table"):
+        mixed.setup_of([P99, dataclasses.replace(P99, run="other")])
 
 
 def test_only_the_marked_part_of_a_page_is_replaced():
