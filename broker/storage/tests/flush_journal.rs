@@ -310,8 +310,15 @@ fn a_crash_at_any_operation_of_a_renewal_keeps_exactly_the_right_records() {
                 println!("{during:?}, operation {operation}, seed {seed}");
                 let mut fixture = Fixture::new(seed * 1_000 + operation);
                 fixture.machine.disk.crash_at(operation);
-                let result =
-                    fixture.run(&[BeginRenewal, Produce, ContinueRenewal, during, EndRenewal, Produce]);
+                let result = fixture.run(&[
+                    BeginRenewal,
+                    Produce,
+                    ContinueRenewal,
+                    during,
+                    Produce,
+                    EndRenewal,
+                    Produce,
+                ]);
                 let has_stopped = fixture.machine.disk.has_stopped();
                 fixture.restart(!is_killed_first);
                 fixture.run(&[Truncate, Produce, PowerLoss]).unwrap();
