@@ -148,6 +148,7 @@ def _users(bench: Bench) -> None:
     with broker.wire(timeout=60) as wire:
         bench.time("acl_add", lambda: acls.create(wire, rules))
         bench.time("user_create", lambda: sasl.alter_users(wire, logins))
+        eventually(lambda: acls.describe(wire) == set(rules))
     bench.ottla("acl_list", "acl", "list")
     bench.ottla("user_list", "user", "list")
     context = authority.context()

@@ -2,7 +2,6 @@
 
 import functools
 import random
-import resource
 import subprocess
 import time
 from collections.abc import Callable
@@ -16,11 +15,6 @@ from .traffic import Numbers
 
 IDLE_CORES = 0.05
 WRITTEN_BYTES = 500_000_000
-
-
-def _children_cpu() -> float:
-    usage = resource.getrusage(resource.RUSAGE_CHILDREN)
-    return usage.ru_utime + usage.ru_stime
 
 
 class Bench:
@@ -40,10 +34,10 @@ class Bench:
         eventually(self._is_idle, 60)
         if writes:
             systems.back_pages(WRITTEN_BYTES)
-        before = _children_cpu()
+        before = proc.children_cpu_seconds()
         with proc.Cost(self.broker.pid) as cost:
             operation()
-        self.seconds[name] = cost.cpu + _children_cpu() - before
+        self.seconds[name] = cost.cpu + proc.children_cpu_seconds() - before
 
     def command(self, name: str, words: list[str], source: str | None = None) -> None:
         """The output goes to the file `name`, and the input comes from the file `source`."""

@@ -1,6 +1,7 @@
 """Reads a process's CPU time, memory and thread count."""
 
 import os
+import resource
 import time
 from pathlib import Path
 
@@ -46,8 +47,8 @@ def reset_peak_memory(pid: int) -> float:
 
 def children_cpu_seconds() -> float:
     """User and system CPU seconds of this process's children that have exited."""
-    times = os.times()
-    return times.children_user + times.children_system
+    usage = resource.getrusage(resource.RUSAGE_CHILDREN)
+    return usage.ru_utime + usage.ru_stime
 
 
 def steal_seconds():
