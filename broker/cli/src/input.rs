@@ -57,12 +57,15 @@ impl StdinLines {
     pub(crate) fn new(max_line_bytes: usize) -> Self {
         let (sender, reads) = mpsc::channel(4);
         std::thread::spawn(move || {
-            let mut buffer = vec![0; READ_BYTES];
             loop {
+                let mut buffer = vec![0; READ_BYTES];
                 let read = match io::stdin().read(&mut buffer) {
                     Ok(0) => return,
                     Err(error) if error.kind() == io::ErrorKind::Interrupted => continue,
-                    read => read.map(|bytes| buffer[..bytes].to_vec()),
+                    read => read.map(|bytes| {
+                        buffer.truncate(bytes);
+                        buffer
+                    }),
                 };
                 if sender.blocking_send(read).is_err() {
                     return;

@@ -58,6 +58,11 @@ impl RecordBatchBuilder {
         }
     }
 
+    /// Makes room for about this much record data, so that a large batch is not copied as it grows.
+    pub fn reserve(&mut self, bytes: usize) {
+        self.buffer.reserve(bytes);
+    }
+
     /// Adds a record at the next offset. Fails if the batch would exceed 1 GiB uncompressed or `i32::MAX`
     /// offsets.
     pub fn append(

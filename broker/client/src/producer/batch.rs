@@ -14,16 +14,16 @@ use tokio::task::JoinSet;
 use tokio::time::Instant;
 
 pub(super) enum Command {
-    Send { topic: String, partition: i32, pending: Pending },
+    Send { topic: String, partition: i32, pending: Box<Pending> },
     Flush(oneshot::Sender<()>),
 }
 
-/// A buffered record and the channel for its delivery result.
+/// A buffered record and the channel for its delivery result. It is boxed, because it passes through three queues.
 #[derive(Debug)]
 pub(super) struct Pending {
     pub(super) record: OutgoingRecord,
     pub(super) bytes: usize,
-    pub(super) outcome: oneshot::Sender<Result<Delivered, ClientError>>,
+    pub(super) outcome: oneshot::Sender<Result<Delivered, Box<ClientError>>>,
     pub(super) _buffer: OwnedSemaphorePermit,
 }
 
@@ -66,7 +66,7 @@ impl BatchOutcome {
 
 #[derive(Debug, Default)]
 struct Queue {
-    waiting: VecDeque<Pending>,
+    waiting: VecDeque<Box<Pending>>,
     bytes: usize,
     since: Option<Instant>,
     in_flight: bool,
@@ -221,7 +221,8 @@ fn build(queue: &mut Queue, options: &ProducerOptions, producer_id: Option<(i64,
             .map(|(id, epoch)| (id, epoch.saturating_add(queue.epoch_bumps), queue.next_sequence)),
         ..BuilderOptions::default()
     });
-    let mut records: Vec<Pending> = Vec::new();
+    builder.reserve(queue.bytes.min(queue.batch_bytes(options)));
+    let mut records = Vec::new();
     let (mut bytes, now) = (0, now_ms());
     while let Some(next) = queue.waiting.front() {
         if !records.is_empty() && bytes + next.bytes > queue.batch_bytes(options) {
@@ -236,7 +237,7 @@ fn build(queue: &mut Queue, options: &ProducerOptions, producer_id: Option<(i64,
             record.headers.iter().map(|(key, value)| (key.as_str(), value.as_deref())).collect();
         match builder.append(timestamp, record.key.as_deref(), record.value.as_deref(), &headers) {
             Ok(_) => records.push(pending),
-            Err(error) => drop(pending.outcome.send(Err(ClientError::Misuse(error.to_string())))),
+            Err(error) => drop(pending.outcome.send(Err(ClientError::Misuse(error.to_string()).into()))),
         }
     }
     queue.since = (!queue.waiting.is_empty()).then(Instant::now);

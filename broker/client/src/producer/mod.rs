@@ -118,13 +118,16 @@ pub struct Delivered {
 /// The pending result of [`Producer::send`].
 #[derive(Debug)]
 pub struct Delivery {
-    outcome: oneshot::Receiver<Result<Delivered, ClientError>>,
+    outcome: oneshot::Receiver<Result<Delivered, Box<ClientError>>>,
 }
 
 impl Delivery {
     /// Waits until the record is acknowledged, is rejected or times out.
     pub async fn wait(self) -> Result<Delivered, ClientError> {
-        self.outcome.await.unwrap_or_else(|_| Err(ClientError::Misuse("the producer was closed".to_owned())))
+        match self.outcome.await {
+            Ok(outcome) => outcome.map_err(|error| *error),
+            Err(_) => Err(ClientError::Misuse("the producer was closed".to_owned())),
+        }
     }
 }
 
@@ -181,7 +184,7 @@ impl Producer {
         };
         let (outcome, delivery) = oneshot::channel();
         let topic = std::mem::take(&mut record.topic);
-        let pending = Pending { record, bytes, outcome, _buffer: buffer };
+        let pending = Box::new(Pending { record, bytes, outcome, _buffer: buffer });
         slot.send(Command::Send { topic, partition, pending });
         Ok(Delivery { outcome: delivery })
     }

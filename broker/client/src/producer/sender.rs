@@ -12,7 +12,8 @@ use tokio::time::Instant;
 
 pub(super) struct Batch {
     pub(super) bytes: Bytes,
-    pub(super) records: Vec<Pending>,
+    #[expect(clippy::vec_box, reason = "the records are boxed already")]
+    pub(super) records: Vec<Box<Pending>>,
     pub(super) first_sequence: i32,
 }
 
@@ -73,7 +74,7 @@ pub(super) async fn deliver(
     }
     let sent = BatchOutcome::classify(&outcome, is_retry, batch.first_sequence);
     for (index, pending) in batch.records.into_iter().enumerate() {
-        let delivered = outcome.clone().map(|(base_offset, log_append_time)| Delivered {
+        let delivered = outcome.as_ref().map(|&(base_offset, log_append_time)| Delivered {
             partition: to.1,
             offset: if base_offset < 0 { -1 } else { base_offset + index as i64 },
             timestamp: match log_append_time {
@@ -81,7 +82,7 @@ pub(super) async fn deliver(
                 time => time,
             },
         });
-        let _ = pending.outcome.send(delivered);
+        let _ = pending.outcome.send(delivered.map_err(|error| Box::new(error.clone())));
     }
     Sent::Completed(sent)
 }

@@ -61,11 +61,13 @@ pub(crate) fn encode(
         Ok(parsed) => parsed,
         Err(_) => parse_with_paths(message, standardize(message, json.trim())?)?,
     };
-    let mut bytes = parsed.encode_to_vec();
+    let start = out.len();
+    out.reserve(json.len());
+    // `encode` would first walk the whole message for its length.
+    parsed.encode_raw(out);
     if has_maps {
-        sort_maps(message, &mut bytes)?;
+        sort_maps(message, out.get_mut(start..).unwrap_or_default())?;
     }
-    out.extend(bytes);
     Ok(())
 }
 
