@@ -7,6 +7,7 @@ use ottla_client::{Admin, ClientError, ConfigResource, JobPass, JobQuery};
 use ottla_types::jobs::{Job, JobState, Tally, Verb};
 use ottla_types::share::{
     BACKOFF, DELIVERY_LIMIT, FILTER, KEY_ORDER, LOCK_DURATION, MAX_BACKOFF, PREFETCH, UNLIMITED_DELIVERIES,
+    VISIBILITY_TIMEOUT,
 };
 use serde::Serialize;
 
@@ -102,6 +103,9 @@ pub struct Delivery {
     pub filter: String,
     pub order_by_key: bool,
     pub lock_ms: u64,
+    /// SQS workers have this time instead of the lock.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub visibility_timeout_ms: Option<u64>,
     /// `None` stands for no limit, here and in the last two fields.
     pub max_deliveries: Option<u64>,
     pub backoff_ms: u64,
@@ -127,6 +131,7 @@ impl Delivery {
             filter: text(FILTER)?.to_owned(),
             order_by_key: text(KEY_ORDER)?.eq_ignore_ascii_case("true"),
             lock_ms: number(LOCK_DURATION)?,
+            visibility_timeout_ms: number(VISIBILITY_TIMEOUT).ok().map(|seconds| seconds * 1000),
             max_deliveries: Some(number(DELIVERY_LIMIT)?)
                 .filter(|limit| *limit < UNLIMITED_DELIVERIES as u64),
             backoff_ms: number(BACKOFF)?,
@@ -149,9 +154,11 @@ impl Delivery {
             ms => format!("{}, doubling up to {}", format_duration(ms), format_duration(self.max_backoff_ms)),
         };
         let prefetch = self.prefetch.map(|jobs| count(jobs as usize, "job"));
+        let through_sqs =
+            self.visibility_timeout_ms.map(|ms| format!(", or {} through SQS", format_duration(ms)));
         [
             ("Order", if self.order_by_key { "per key" } else { "none" }.to_owned()),
-            ("Lock", format_duration(self.lock_ms)),
+            ("Lock", format_duration(self.lock_ms) + &through_sqs.unwrap_or_default()),
             ("Attempts", attempts),
             ("Backoff", backoff),
             ("Prefetch", prefetch.unwrap_or_else(|| "as the client asks".to_owned())),

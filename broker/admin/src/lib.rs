@@ -10,6 +10,7 @@ pub mod jobs;
 pub mod lag;
 pub mod mirror;
 pub mod partitioner;
+pub mod queue;
 pub mod replication;
 pub mod reset;
 pub mod rights;

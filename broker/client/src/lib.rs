@@ -51,7 +51,7 @@ pub use ottla_types::move_plan::{
 pub use ottla_types::share::{DueJobs, QueueStatus, RecordCounts};
 pub use ottla_types::tolerance;
 pub use ottla_types::{backup, tier};
-pub use partitioner::murmur2;
+pub use partitioner::{by_key, murmur2};
 pub use producer::{Acks, Delivered, Delivery, OutgoingRecord, Producer, ProducerOptions};
 pub use reader::Batches;
 pub use response_memory::{Reservation, ResponseMemory};

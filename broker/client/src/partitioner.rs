@@ -24,7 +24,8 @@ pub fn murmur2(key: &[u8]) -> i32 {
     (hash ^ (hash >> 15)) as i32
 }
 
-pub(crate) fn by_key(key: &[u8], partitions: usize) -> usize {
+#[must_use]
+pub fn by_key(key: &[u8], partitions: usize) -> usize {
     (murmur2(key) & 0x7fff_ffff) as usize % partitions.max(1)
 }
 

@@ -50,6 +50,10 @@ impl Changes {
                 let first = alterations.iter().filter(|alteration| users.insert(&alteration.user));
                 Self::new("alter credential", first.map(credential))
             }
+            Request::SetAccessKey { user, secret } => {
+                let verb = if secret.is_some() { "Set" } else { "Delete" };
+                Self::new("alter credential", [format!("{verb} access key of user {user}")])
+            }
             Request::CreateTopics { topics, .. } => {
                 Self::new("create topic", topics.iter().map(|topic| topic.name.clone()))
             }
@@ -134,6 +138,7 @@ impl Changes {
             | Reply::UnregisterBroker(Err(_))
             | Reply::MovePlan(Err(_))
             | Reply::Mirror(Err(_))
+            | Reply::SetAccessKey(Err(_))
             | Reply::CordonBroker(Err(_))
             | Reply::ReleasePermit(Err(_))
             | Reply::PreferVoter(Err(_))

@@ -11,6 +11,7 @@
 //! - Decisions are deterministic given the image, the requests, the time and the seed.
 //! - A rejected item changes at most a partition epoch.
 
+mod access_keys;
 mod acls;
 mod adoption;
 mod allowances;
@@ -247,6 +248,7 @@ impl Controller {
                 self.update_features(&updates, validate_only)
             }
             Request::AlterScramCredentials(alterations) => self.alter_scram_credentials(alterations),
+            Request::SetAccessKey { user, secret } => self.set_access_key(user, secret),
             Request::CordonBroker { broker, cordoned } => self.cordon(broker, cordoned),
             Request::AskPermit(request) => self.acquire_permit(now_ms, &request),
             Request::PermitAll { duration_ms, reason } => self.permit_all(now_ms, duration_ms, &reason),

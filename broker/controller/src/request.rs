@@ -116,6 +116,11 @@ pub enum Request {
         validate_only: bool,
     },
     AlterScramCredentials(Vec<ScramAlteration>),
+    /// Without a secret, the key is deleted.
+    SetAccessKey {
+        user: String,
+        secret: Option<ottla_types::security::AccessSecret>,
+    },
     /// Excludes a broker from replica placement, or readmits it.
     CordonBroker {
         broker: BrokerId,
@@ -188,6 +193,7 @@ pub enum Reply {
     UpdateFeatures(Result<(), (String, ApiError)>),
     /// One result per user.
     AlterScramCredentials(Vec<(String, Result<(), ApiError>)>),
+    SetAccessKey(Result<(), ApiError>),
     CordonBroker(Result<(), ApiError>),
     Permit(PermitReply),
     PermitAll,

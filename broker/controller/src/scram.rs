@@ -3,7 +3,7 @@
 use super::{Controller, ControllerResult, Reply};
 use ottla_metadata::footprint::credential_bytes;
 use ottla_metadata::memory::Use;
-use ottla_metadata::record::{RemoveUserScramCredential, UserScramCredential};
+use ottla_metadata::record::{AccessKey, RemoveUserScramCredential, UserScramCredential};
 use ottla_metadata::{Image, MetadataRecord};
 use ottla_types::scram::{ITERATIONS, ScramCredential, ScramMechanism};
 use ottla_types::security::Principal;
@@ -38,7 +38,13 @@ impl Controller {
                 )),
                 record => record,
             };
-            results.push((user, record.map(|record| draft.push(record))));
+            let result = record.map(|record| draft.push(record));
+            // Deleting the last password deletes the user, whichever tool does it.
+            let is_deleted = result.is_ok() && !draft.image.scram_users().contains_key(user.as_str());
+            if is_deleted && draft.image.access_keys().contains_key(user.as_str()) {
+                draft.push(AccessKey { user: user.clone(), secret: None });
+            }
+            results.push((user, result));
         }
         self.finish(draft, Reply::AlterScramCredentials(results))
     }

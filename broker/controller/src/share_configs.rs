@@ -3,7 +3,7 @@
 use super::topics::names;
 use super::validate_configs::invalid;
 use ottla_metadata::{Image, StaticSettings};
-use ottla_queues_core::{Filter, OffsetReset, dead_letter};
+use ottla_queues_core::{Filter, OffsetReset, dead_letter, declared_topics, groups_with};
 use ottla_types::share::{DEAD_LETTER_TOPIC, FILTER, TOPICS, topic_names};
 use ottla_types::{ApiError, BrokerId, broker_key, is_internal_topic};
 use std::collections::BTreeMap;
@@ -66,9 +66,12 @@ fn check_topic_name(image: &Image, file: &StaticSettings, name: &str) -> Result<
     if name.starts_with("__") {
         return Err(invalid(format!("{DEAD_LETTER_TOPIC} must not start with __")));
     }
-    if !name.starts_with(&prefix) {
+    // Under an SQS redrive policy, any queue can take the dead jobs of another.
+    let is_queue =
+        || groups_with(image, TOPICS).any(|group| declared_topics(image, group).any(|own| own == name));
+    if !name.starts_with(&prefix) && !is_queue() {
         return Err(invalid(format!(
-            "{DEAD_LETTER_TOPIC} must start with {prefix} (errors.deadletterqueue.topic.name.prefix)"
+            "{DEAD_LETTER_TOPIC} must start with {prefix} (errors.deadletterqueue.topic.name.prefix), or be a queue's topic"
         )));
     }
     names::check(name)

@@ -58,19 +58,11 @@ impl Server {
     ) {
         let mut connections = Vec::new();
         loop {
-            match next_connection(&listener).await {
-                Ok((stream, ends)) => {
-                    evict_if_full(&mut connections, self.max_connections);
-                    connections.push((ends.peer.ip(), spawn(stream, ends)));
-                    // The new connection runs before a flood of others can evict it.
-                    tokio::task::yield_now().await;
-                }
-                Err(error) => {
-                    tracing::debug!(%error, "HTTP accept failed");
-                    // The usual cause is a lack of file descriptors, so retrying immediately would spin.
-                    tokio::time::sleep(ACCEPT_BACKOFF).await;
-                }
-            }
+            let (stream, ends) = next_connection(&listener).await;
+            evict_if_full(&mut connections, self.max_connections);
+            connections.push((ends.peer.ip(), spawn(stream, ends)));
+            // The new connection runs before a flood of others can evict it.
+            tokio::task::yield_now().await;
         }
     }
 
@@ -89,6 +81,20 @@ impl Server {
         B: Body + 'static,
         B::Error: Into<BoxError>,
     {
+        self.respond_until(stream, handler, std::future::pending()).await;
+    }
+
+    /// Like [`Self::respond`], but takes no further request once `stop` is ready.
+    pub async fn respond_until<F, B>(
+        self,
+        stream: Box<dyn Stream>,
+        handler: impl Fn(Request<Incoming>) -> F,
+        stop: impl Future<Output = ()>,
+    ) where
+        F: Future<Output = Response<B>>,
+        B: Body + 'static,
+        B::Error: Into<BoxError>,
+    {
         let service = service_fn(move |request| {
             let response = handler(request);
             async { Ok::<_, Infallible>(response.await) }
@@ -99,16 +105,30 @@ impl Server {
             .max_buf_size(self.max_header_bytes)
             .header_read_timeout(self.receive_timeout);
         let mut serving = std::pin::pin!(builder.serve_connection(TokioIo::new(stream), service));
-        match timeout(self.max_connection_age, &mut serving).await {
-            Ok(Ok(())) => return,
-            Ok(Err(error)) => return tracing::debug!(%error, "HTTP connection failed"),
-            Err(_) => serving.as_mut().graceful_shutdown(),
+        tokio::select! {
+            biased;
+            served = &mut serving => {
+                return served.unwrap_or_else(|error| tracing::debug!(%error, "HTTP connection failed"));
+            }
+            _ = timeout(self.max_connection_age, stop) => serving.as_mut().graceful_shutdown(),
         }
         _ = timeout(self.closing_timeout, serving).await;
     }
 }
 
-async fn next_connection(listener: &TcpListener) -> io::Result<(TcpStream, Ends)> {
+/// For a listener that limits its connections by other means than [`Server::accept`].
+pub async fn next_connection(listener: &TcpListener) -> (TcpStream, Ends) {
+    loop {
+        match try_accept(listener).await {
+            Ok(accepted) => return accepted,
+            Err(error) => tracing::debug!(%error, "HTTP accept failed"),
+        }
+        // The usual cause is a lack of file descriptors, so retrying immediately would spin.
+        tokio::time::sleep(ACCEPT_BACKOFF).await;
+    }
+}
+
+async fn try_accept(listener: &TcpListener) -> io::Result<(TcpStream, Ends)> {
     let (stream, peer) = listener.accept().await?;
     // This fails on some systems if the peer has left already, which must not pause the listener.
     _ = stream.set_nodelay(true);

@@ -14,6 +14,10 @@ pub const DELIVER_AFTER: &str = "ottla-deliver-after";
 pub const TTL: &str = "ottla-ttl";
 /// The name of the only share group that receives the record.
 pub const GROUP: &str = "ottla-group";
+/// The id of a job that was sent through SQS, as a UUID in text.
+pub const MESSAGE_ID: &str = "ottla-message-id";
+/// A FIFO queue of SQS takes one job with each value in five minutes.
+pub const DEDUPLICATION_ID: &str = "ottla-deduplication-id";
 
 /// The headers that a topic has enabled.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -29,6 +33,12 @@ pub struct DeliveryRules {
 /// "due minus now", counts as 0.
 pub fn milliseconds(record: &RecordRef<'_>, name: &str) -> Result<Option<i64>, String> {
     Ok(number(record, name)?.map(|number| number.max(0)))
+}
+
+/// The value of the last header of this name, unless that is null.
+#[must_use]
+pub fn header<'a>(record: &RecordRef<'a>, name: &str) -> Option<&'a [u8]> {
+    record.headers().filter(|(key, _)| *key == name.as_bytes()).last()?.1
 }
 
 fn number(record: &RecordRef<'_>, name: &str) -> Result<Option<i64>, String> {

@@ -2,6 +2,7 @@
 //!
 //! This crate opens no sockets and reads no clock: callers pass it bytes and the current time.
 
+pub mod access_key;
 pub mod certificates;
 pub mod sasl;
 pub mod tls;

@@ -9,4 +9,4 @@ pub mod observability;
 pub mod recovery;
 
 pub use bootstrap::error::StartError;
-pub use broker::{Broker, Checked, check, check_dirs, run};
+pub use broker::{Broker, Checked, Extensions, check, check_dirs, run};

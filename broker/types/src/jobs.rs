@@ -121,6 +121,9 @@ pub struct JobsRequest {
     /// The time of a purge's preview. The dead jobs that have returned since then stay.
     #[serde(default)]
     pub previewed_at: Option<TimestampMs>,
+    /// A purge also discards the jobs that SQS workers hold.
+    #[serde(default)]
+    pub ends_leases: bool,
 }
 
 impl JobsRequest {
@@ -239,7 +242,7 @@ impl Job {
     }
 }
 
-/// The first bytes of a part of a record, which JSON has in Base64.
+/// Records, or the first bytes of a part of one, which JSON has in Base64.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Excerpt(pub Vec<u8>);
 

@@ -8,6 +8,16 @@ use std::sync::{Arc, LazyLock};
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct Principal(Arc<str>);
 
+/// The secret of a user's access key, with which SQS requests are signed. `Debug` hides it.
+#[derive(Clone, PartialEq, Eq, serde::Serialize, serde::Deserialize)]
+pub struct AccessSecret(pub String);
+
+impl fmt::Debug for AccessSecret {
+    fn fmt(&self, formatter: &mut fmt::Formatter<'_>) -> fmt::Result {
+        formatter.write_str("AccessSecret(..)")
+    }
+}
+
 /// A principal that lacks the colon between its type and its name.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 #[error("expected a principal in the form Type:name, such as User:alice, but got {0:?}")]

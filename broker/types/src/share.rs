@@ -4,6 +4,10 @@ use serde::{Deserialize, Serialize};
 
 /// The group setting that names the dead-letter topic (KIP-1191).
 pub const DEAD_LETTER_TOPIC: &str = "errors.deadletterqueue.topic.name";
+/// The group setting that names the queue whose jobs the dead letters are, as an SQS redrive policy does.
+pub const DEAD_LETTER_QUEUE: &str = "ottla.sqs.dead.letter.queue";
+/// The group setting that takes the place of [`LOCK_DURATION`] for SQS workers.
+pub const VISIBILITY_TIMEOUT: &str = "ottla.sqs.visibility.timeout.seconds";
 /// The group setting with which dead letters contain their records.
 pub const DEAD_LETTER_COPY: &str = "errors.deadletterqueue.copy.record.enable";
 /// The topic setting that admits dead letters.
@@ -124,6 +128,9 @@ pub struct DueJobs {
     /// The dead jobs that nobody has retried or discarded. Without dead letters, these are all that were given up.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub dead: Option<i64>,
+    /// An SQS worker holds a job, or has lately asked for one. Such workers are no members of the group.
+    #[serde(skip_serializing_if = "std::ops::Not::not")]
+    pub is_polled: bool,
 }
 
 impl DueJobs {

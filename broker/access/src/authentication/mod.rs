@@ -9,6 +9,7 @@
 //!   metadata depends on them, so only their users can log in earlier.
 //! - A login succeeds only if its credential is still in force at its end.
 
+mod access_keys;
 pub mod bootstrap_users;
 pub mod console;
 mod exchange;

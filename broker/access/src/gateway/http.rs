@@ -1,6 +1,6 @@
-//! Secures the HTTP connections through which users reach the gateway.
+//! Secures the HTTP connections through which users reach the console or the SQS listener.
 
-use super::Gateway;
+use super::Entrance;
 use ottla_http::server::{Ends, Server, Stream};
 use ottla_types::security::Principal;
 use std::net::{IpAddr, SocketAddr};
@@ -14,7 +14,7 @@ pub struct HttpConnection {
     pub certified: Option<Principal>,
 }
 
-impl Gateway {
+impl Entrance {
     /// Adds TLS if it is configured, and runs `respond` until it ends or the client's certificate is revoked. The
     /// age of the `server`'s connections decides how soon a certificate is otherwise checked again.
     pub async fn serve_http<F: Future<Output = ()>>(

@@ -3,11 +3,12 @@
 //! The calls use connections of their own. A refusal closes the connection, and on a shared link that would look
 //! like a failure of the broker.
 
-use super::Gateway;
+use super::Entrance;
 use super::sessions::{Digest, Session, Sessions};
 use futures::future::join_all;
 use ottla_client::{ClientError, ClientOptions, Connection};
 use ottla_node::network::ConnectionInfo;
+use ottla_node::network::delegation::{CONSOLE, SQS};
 use ottla_node::rpc::wire;
 use ottla_protocol::ApiKey;
 use ottla_types::security::Principal;
@@ -31,6 +32,8 @@ pub enum Call {
     Delegate {
         user: String,
         address: SocketAddr,
+        #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+        is_sqs: bool,
     },
     StoreSession(Session),
     FindSession(Digest),
@@ -47,8 +50,8 @@ pub enum Reply {
 pub fn serve(call: Call, sessions: Option<&Sessions>, connection: &ConnectionInfo) -> Reply {
     let Some(sessions) = sessions else { return Reply::Starting };
     match call {
-        Call::Delegate { user, address } => {
-            connection.delegate_to(&Principal::user(&user), address);
+        Call::Delegate { user, address, is_sqs } => {
+            connection.delegate_to(if is_sqs { SQS } else { CONSOLE }, &Principal::user(&user), address);
             Reply::Delegated
         }
         Call::StoreSession(session) => {
@@ -59,7 +62,7 @@ pub fn serve(call: Call, sessions: Option<&Sessions>, connection: &ConnectionInf
     }
 }
 
-impl Gateway {
+impl Entrance {
     /// Connects with this broker's own credentials, and makes one call.
     pub(super) async fn call(
         &self,

@@ -54,6 +54,8 @@ pub struct JobPass {
     pub tally: Tally,
     /// See [`JobsRequest::previewed_at`].
     pub previewed_at: Option<TimestampMs>,
+    /// See [`JobsRequest::ends_leases`].
+    pub ends_leases: bool,
     /// What remains of [`TRANSACTION_WAIT`].
     patience: Duration,
 }
@@ -154,7 +156,15 @@ impl Admin {
 impl JobPass {
     fn new(admin: &Admin, query: JobQuery, rest: VecDeque<(TopicPartition, Range<Offset>)>) -> Self {
         let patience = if query.is_change() { TRANSACTION_WAIT } else { Duration::ZERO };
-        Self { admin: admin.clone(), query, rest, tally: Tally::default(), previewed_at: None, patience }
+        Self {
+            admin: admin.clone(),
+            query,
+            rest,
+            tally: Tally::default(),
+            previewed_at: None,
+            ends_leases: false,
+            patience,
+        }
     }
 
     /// Ends the offsets where a dry run reaches the limit. A repeated request would otherwise take that many again.
@@ -205,6 +215,7 @@ impl JobPass {
             limit,
             is_dry_run,
             previewed_at: self.previewed_at,
+            ends_leases: self.ends_leases,
         };
         let page = self.admin.ask_about_jobs(request, &mut self.tally).await?;
         let hidden = page.rest.end.max(offsets.start)..offsets.end;

@@ -1,5 +1,6 @@
 //! The admin client: topics, configuration, groups, transactions, offsets and log directories.
 
+mod access_keys;
 mod acls;
 mod activity;
 mod backup;

@@ -67,6 +67,9 @@ pub fn omissions(image: &Image) -> Vec<String> {
             "The bucket has no passwords. Create the SCRAM users again; the source had {users}."
         ));
     }
+    if let keys @ 1.. = image.access_keys().len() {
+        omissions.push(format!("The bucket has no access keys. Create them again; the source had {keys}."));
+    }
     for name in image.mirrors().keys() {
         omissions.push(format!("Mirror {name} is not restored. Its topics become ordinary topics."));
     }

@@ -20,6 +20,11 @@ pub trait Exchange: Send + Sync + 'static {
 
     fn partition_count(item: &Self::Item) -> usize;
 
+    /// The item's part of [`MAX_PARTITIONS`], which is at least its number of partitions.
+    fn weight(item: &Self::Item) -> usize {
+        Self::partition_count(item)
+    }
+
     /// Whether nobody needs the item's result any more, so that it is not sent. It must not take a lock.
     fn is_withdrawn(item: &Self::Item) -> bool;
 
@@ -90,7 +95,7 @@ impl<E: Exchange> Batcher<E> {
             (&mut queues.entry(to).or_default().waiting, Vec::new(), 0);
         while let Some(item) = waiting.pop_front_if(|_| partitions < MAX_PARTITIONS) {
             if !E::is_withdrawn(&item) {
-                partitions += E::partition_count(&item);
+                partitions += E::weight(&item);
                 batch.push(item);
             }
         }

@@ -63,6 +63,9 @@ const PARTITION_ROWS: [PartitionRow; 3] = [
 pub trait QueueLags: std::fmt::Debug + Send + Sync {
     /// The unfinished records of each group, with the age of the oldest due one.
     fn group_lags(&self) -> BTreeMap<Arc<str>, TotalLag>;
+
+    /// The groups that have SQS workers, which together count as one member.
+    fn polled_groups(&self) -> std::collections::BTreeSet<Arc<str>>;
 }
 
 /// Samples the groups on demand and caches the result.
@@ -144,11 +147,13 @@ impl GroupMetrics {
         let elapsed_ms = taken_at.map_or(0, |taken_at| taken_at.elapsed().as_millis() as i64);
         snapshot.measure(&self.lag, &self.last.load_full(), elapsed_ms).await;
         snapshot.remove_stale_copies(self.groups.settings.load().broker.offsets_retention_ms);
+        let polled = self.queues.polled_groups();
         for (id, lag) in self.queues.group_lags() {
             if let Some(group) =
                 snapshot.groups.get_mut(&id).filter(|group| group.group_type == GroupType::Share)
             {
                 group.queue_lag = Some(lag);
+                group.members += usize::from(polled.contains(&id));
             }
         }
         self.last_memory.lock().set(snapshot.memory_bytes());
@@ -209,7 +214,11 @@ fn write_groups(snapshot: &Snapshot, out: &mut Exposition) {
         let labels = [("group", &**id), ("type", group.group_type.name()), ("state", group.state)];
         out.sample("ottla_group_state", &labels, 1);
     }
-    out.family("ottla_group_members", "gauge", "Members of the group.");
+    out.family(
+        "ottla_group_members",
+        "gauge",
+        "Members of the group. All SQS workers of a queue count as one.",
+    );
     for (id, group) in &snapshot.groups {
         out.sample("ottla_group_members", &[("group", id)], group.members);
     }

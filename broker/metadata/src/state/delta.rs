@@ -23,7 +23,7 @@ pub struct ImageDelta {
     pub brokers: BTreeSet<BrokerId>,
     /// The cluster id, a feature's level or the cluster's folders in its bucket changed.
     pub cluster: bool,
-    /// A SCRAM credential was set or deleted.
+    /// A SCRAM credential or an access key was set or deleted.
     pub scram: bool,
     /// A client quota was set or removed.
     pub client_quotas: bool,
@@ -87,7 +87,7 @@ impl ImageDelta {
             cluster: old.cluster_id != new.cluster_id
                 || old.features != new.features
                 || old.bucket_claim != new.bucket_claim,
-            scram: old.scram_users != new.scram_users,
+            scram: old.scram_users != new.scram_users || old.access_keys != new.access_keys,
             client_quotas: old.client_quotas != new.client_quotas,
             producer_ids: old.next_producer_id != new.next_producer_id,
             permits: old.permits != new.permits,
@@ -168,7 +168,9 @@ impl ImageDelta {
             Kind::Config(config) => {
                 self.configs.insert(ConfigResource::from_record(config)?);
             }
-            Kind::UserScramCredential(_) | Kind::RemoveUserScramCredential(_) => self.scram = true,
+            Kind::UserScramCredential(_) | Kind::RemoveUserScramCredential(_) | Kind::AccessKey(_) => {
+                self.scram = true
+            }
             Kind::Mirror(_) | Kind::RemoveMirror(_) | Kind::MirrorItem(_) | Kind::MirrorHandover(_) => {
                 self.mirrors = true
             }

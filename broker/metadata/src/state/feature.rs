@@ -19,6 +19,9 @@ pub const NETWORK_ACLS: i32 = 7;
 /// The first level at which topics are backed up, and can be undeleted.
 pub const BACKUPS: i32 = 10;
 
+/// The first level at which users can have access keys.
+pub const ACCESS_KEYS: i32 = 10;
+
 /// The newest transaction protocol that clients may choose; see [`ottla_types::TransactionVersion`]. Brokers
 /// serve both protocols at every level, so the level can change while producers run.
 pub const TRANSACTION_VERSION: &str = "transaction.version";
@@ -33,6 +36,9 @@ pub const SHARE_VERSION_MAX: i32 = 4;
 
 /// The first level of [`SHARE_VERSION`] at which the brokers store what has become of single jobs.
 pub const MANAGED_JOBS: i32 = 4;
+
+/// The first level of [`SHARE_VERSION`] at which the brokers store the leases of SQS workers.
+pub const LEASES: i32 = 4;
 
 /// What a user does about a cluster that is [below the lowest levels](outdated).
 pub const UPGRADE_REMEDY: &str = "Raise the levels while all brokers run 0.5.0, or stop all brokers before you start \

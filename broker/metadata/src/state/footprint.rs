@@ -42,6 +42,11 @@ pub fn setting_bytes(resource: &ConfigResource, settings: &BTreeMap<String, Stri
     if settings.is_empty() { 0 } else { RESOURCE_BYTES + bytes }
 }
 
+/// A secret is part of the fixed size.
+pub const fn access_key_bytes(user: &str) -> usize {
+    CREDENTIAL_BYTES + TEXT_COPIES * user.len()
+}
+
 /// A usual salt is part of the fixed size, so that a new password needs no memory.
 pub fn credential_bytes(user: &str, credential: &ScramCredential) -> usize {
     const USUAL_SALT_BYTES: usize = 64;

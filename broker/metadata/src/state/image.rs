@@ -17,6 +17,7 @@ use super::resource::ConfigResource;
 use super::scram::ScramUser;
 use crate::quota::ClientQuotas;
 use imbl::{OrdMap, OrdSet, Vector};
+use ottla_types::security::AccessSecret;
 use ottla_types::{
     BrokerEpoch, BrokerId, DirectoryId, LeaderEpoch, PartitionEpoch, ProducerId, TopicId, TopicIdPartition,
     TopicPartition, Uuid,
@@ -60,6 +61,7 @@ pub struct Image {
     pub(super) next_producer_id: i64,
     pub(super) scram_users: OrdMap<Arc<str>, Arc<ScramUser>>,
     pub(super) has_had_scram_users: bool,
+    pub(super) access_keys: OrdMap<Arc<str>, AccessSecret>,
     pub(super) permits: OrdMap<BrokerId, Permit>,
     pub(super) last_permit_epoch: i64,
     pub(super) last_broker_epoch: i64,

@@ -8,6 +8,7 @@
 //! - A snapshot followed by the later records yields the same image as the whole log.
 //! - An unknown record is an error and is never skipped.
 
+mod access_keys;
 mod acl_record;
 mod acls;
 mod backups;

@@ -12,6 +12,7 @@ pub use super::scram::{RemoveUserScramCredential, UserScramCredential};
 use bytes::Bytes;
 use ottla_types::{BrokerId, DirectoryId, TopicId, Uuid};
 
+pub use super::access_keys::AccessKey;
 pub use super::backups::{CoordinatorObjects, DeletedLayout, Moments};
 pub use super::handovers::MirrorHandover;
 pub use super::mirror_record::{
@@ -27,7 +28,7 @@ pub struct MetadataRecord {
     /// `None` only while a record of a newer version is being decoded.
     #[prost(
         oneof = "Kind",
-        tags = "1, 2, 3, 4, 5, 6, 7, 8, 9, 10, 11, 12, 13, 14, 15, 16, 17, 18, 19, 20, 21, 22, 23, 24, 25, 26, 27, 28, 29, 30, 31"
+        tags = "1, 2, 3, 4, 5, 6, 7, 8, 9, 10, 11, 12, 13, 14, 15, 16, 17, 18, 19, 20, 21, 22, 23, 24, 25, 26, 27, 28, 29, 30, 31, 32"
     )]
     pub kind: Option<Kind>,
 }
@@ -79,6 +80,7 @@ kinds! {
     "29" MirrorHandover,
     "30" TopicTier,
     "31" BucketClaim,
+    "32" AccessKey,
 }
 
 /// The identity of the cluster; the first record of its log.

@@ -95,6 +95,7 @@ impl Image {
             }
             Kind::UserScramCredential(record) => self.set_scram_credential(record)?,
             Kind::RemoveUserScramCredential(record) => self.remove_scram_credential(record)?,
+            Kind::AccessKey(record) => self.set_access_key(record),
             Kind::ProducerIds(ids) => self.next_producer_id = ids.next_producer_id,
             Kind::GrantPermit(grant) => {
                 let permit = Permit {

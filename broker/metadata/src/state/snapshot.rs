@@ -85,6 +85,7 @@ impl Image {
             .chain(self.configs.iter().flat_map(|(resource, settings)| config_records(resource, settings)))
             .chain(self.acls.iter().map(|acl| AccessControlEntry::from(acl).into()))
             .chain(self.scram_records())
+            .chain(self.access_key_records())
             .chain(quotas.map(|(entity, values)| values.to_record(entity).into()))
             .chain(self.trailing_records())
     }

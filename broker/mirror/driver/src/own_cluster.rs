@@ -4,7 +4,7 @@ use super::{Dependencies, Mirrors};
 use futures::future::BoxFuture;
 use ottla_client::{Admin, Client, ClientError, ClientOptions, Connection, Dialer};
 use ottla_metadata::memory::Use;
-use ottla_node::network::delegation::LocalConnector;
+use ottla_node::network::delegation::{CONSOLE, LocalConnector};
 use ottla_node::process::response_memory::response_memory;
 use ottla_types::security::Principal;
 use std::net::Ipv4Addr;
@@ -23,7 +23,7 @@ impl Dialer for InProcess {
         options: &'a ClientOptions,
     ) -> BoxFuture<'a, Result<Connection, ClientError>> {
         Box::pin(async move {
-            let stream = self.connector.connect(&self.principal, (Ipv4Addr::LOCALHOST, 0).into());
+            let stream = self.connector.connect(CONSOLE, &self.principal, (Ipv4Addr::LOCALHOST, 0).into());
             let stream = stream.map_err(|error| ClientError::Closed {
                 address: address.to_owned(),
                 reason: Some(error.to_string()),

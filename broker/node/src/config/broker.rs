@@ -72,6 +72,7 @@ pub struct BrokerConfig {
     /// The address of the metrics and health endpoints; `None` disables them.
     pub http: Option<Endpoint>,
     pub console: Option<super::ConsoleConfig>,
+    pub sqs: Option<super::SqsConfig>,
     /// The bucket of tiered storage.
     pub bucket: Option<ottla_bucket::store::Options>,
     pub net: NetConfig,
@@ -170,6 +171,7 @@ impl BrokerConfig {
             cluster_id: non_empty(settings.explicit_value("ottla.cluster.id")),
             http,
             console: None,
+            sqs: None,
             bucket,
             tls: TlsConfig::parse(&settings, &topology.protocols, topology.controller.as_ref(), errors),
             memory,
@@ -212,6 +214,7 @@ impl BrokerConfig {
             settings,
         };
         config.console = errors.note(super::ConsoleConfig::parse(&config)).flatten();
+        config.sqs = errors.note(super::SqsConfig::parse(&config)).flatten();
         config.check_protections(errors);
         config.check_java_options(errors);
         Some(config)

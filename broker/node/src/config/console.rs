@@ -83,7 +83,7 @@ impl BrokerConfig {
     }
 }
 
-fn is_secured(broker: &BrokerConfig) -> bool {
+pub(super) fn is_secured(broker: &BrokerConfig) -> bool {
     broker.authorizer.is_some()
         || broker.client_listeners().into_iter().any(|name| broker.authenticates(name))
 }

@@ -1,6 +1,5 @@
 //! Determines the listeners, their protocols, and which of them serve clients and other brokers.
 
-use crate::network::delegation::CONSOLE;
 use std::collections::BTreeMap;
 
 use ottla_types::security::SecurityProtocol;
@@ -65,8 +64,8 @@ pub(super) fn listener_protocols(
     // A file that several nodes share may configure listeners that only some of them have.
     let mapped = settings.explicit_value(MAP).unwrap_or_default().split(',');
     let mapped = mapped.filter_map(|entry| Some(entry.split_once(':')?.0.trim()));
-    let console = super::tls::has_console_tls(settings).then_some(CONSOLE);
-    let names: Vec<_> = protocols.keys().map(String::as_str).chain(mapped).chain(console).collect();
+    let https = super::tls::https_listeners(settings, &protocols);
+    let names: Vec<_> = protocols.keys().map(String::as_str).chain(mapped).chain(https).collect();
     listener_settings::check_prefixes(settings, &names)?;
     Ok(protocols)
 }

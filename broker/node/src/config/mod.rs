@@ -39,6 +39,7 @@ mod sasl_tests;
 mod schemas;
 pub mod seeds;
 mod settings;
+mod sqs;
 #[cfg(test)]
 mod tests;
 mod threads;
@@ -64,6 +65,7 @@ pub use providers::Providers;
 pub use sasl::{SaslConfig, SaslListenerConfig};
 pub use schemas::SchemaConfig;
 pub use settings::{RawSettings, Sources};
+pub use sqs::SqsConfig;
 pub use threads::default_threads;
 pub use tls::{InterBrokerTlsMode, ListenerTlsConfig, TlsConfig};
 pub use topology::{ControllerListener, NodeRole};

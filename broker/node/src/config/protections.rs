@@ -3,7 +3,7 @@
 use super::listener_settings::is_console_mechanisms;
 use super::listener_settings::{has_ignored_prefix, is_same_name};
 use super::{BrokerConfig, ConfigErrors, JwksEndpoint, NodeRole};
-use crate::network::delegation::CONSOLE;
+use crate::network::delegation::{CONSOLE, SQS};
 use ottla_http::Proxy;
 use ottla_security::tls::REVOCATION_LISTS;
 use ottla_types::security::SecurityProtocol;
@@ -130,7 +130,7 @@ impl BrokerConfig {
     /// The listeners that this node lacks count as verifying, because nodes often share their settings.
     fn verifies_certificates(&self, scope: Option<&str>) -> bool {
         let is_of_other_nodes = match scope {
-            Some(scope) => self.listener_of(scope).is_none() && scope != CONSOLE,
+            Some(scope) => self.listener_of(scope).is_none() && ![CONSOLE, SQS].contains(&scope),
             None => self.role() == NodeRole::Controller,
         };
         is_of_other_nodes
@@ -153,17 +153,17 @@ impl BrokerConfig {
         super::keys::lookup(key).filter(|setting| setting.effect == Effect::Applied)?;
         let connects_with =
             self.controller_listener.as_ref().map(|it| it.protocol).filter(|_| !is_restriction(name));
-        let console = self.tls.listeners.contains_key(CONSOLE).then_some(SecurityProtocol::Ssl);
+        let https = |name| self.tls.listeners.contains_key(name).then_some(SecurityProtocol::Ssl);
         let protocols = match scope {
             _ if is_console_mechanisms(key) && self.listener_of(CONSOLE).is_none() => return None,
-            Some(CONSOLE) if self.listener_of(CONSOLE).is_none() => vec![console?],
+            Some(scope @ (CONSOLE | SQS)) if self.listener_of(scope).is_none() => vec![https(scope)?],
             Some(scope) => vec![self.protocol_of(self.listener_of(scope)?)],
             None => self
                 .listener_protocols
                 .values()
                 .copied()
                 .chain(connects_with)
-                .chain(console.filter(|_| name != "ssl.client.auth"))
+                .chain(https(CONSOLE).or(https(SQS)).filter(|_| name != "ssl.client.auth"))
                 .collect(),
         };
         let is_sasl =

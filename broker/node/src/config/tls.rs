@@ -1,6 +1,6 @@
 //! The TLS settings of listeners and of connections to other brokers.
 
-use crate::network::delegation::CONSOLE;
+use crate::network::delegation::{CONSOLE, SQS};
 use std::collections::BTreeMap;
 use std::time::Duration;
 
@@ -23,7 +23,7 @@ pub enum InterBrokerTlsMode {
 
 #[derive(Debug, Clone)]
 pub struct TlsConfig {
-    /// The SSL and SASL_SSL listeners and the console, by name.
+    /// The SSL and SASL_SSL listeners, and the console and the SQS listener with HTTPS, by name.
     pub listeners: BTreeMap<String, ListenerTlsConfig>,
     /// The controller listener with its name, if it uses TLS and this node only connects to it.
     to_controllers: Option<(String, ListenerTlsConfig)>,
@@ -57,8 +57,8 @@ impl TlsConfig {
             is_complete &= parsed.is_ok();
             Some((name.to_owned(), errors.note(parsed)?))
         };
-        let console = has_console_tls(settings).then_some((CONSOLE, SecurityProtocol::Ssl));
-        let own = protocols.iter().map(|(name, protocol)| (name.as_str(), *protocol)).chain(console);
+        let https = https_listeners(settings, protocols).map(|name| (name, SecurityProtocol::Ssl));
+        let own = protocols.iter().map(|(name, protocol)| (name.as_str(), *protocol)).chain(https);
         let listeners: BTreeMap<_, _> = own.filter_map(&mut parse).collect();
         let remote = controller
             .filter(|listener| listener.advertised.is_none() && !listeners.contains_key(&listener.name));
@@ -109,8 +109,13 @@ impl BrokerConfig {
     }
 }
 
-pub(super) fn has_console_tls(settings: &RawSettings) -> bool {
-    settings.get(broker_key!("ottla.console.tls"))
+/// The names of the listeners for HTTP that use TLS.
+pub(super) fn https_listeners<'a>(
+    settings: &RawSettings,
+    protocols: &BTreeMap<String, SecurityProtocol>,
+) -> impl Iterator<Item = &'a str> + use<'a> {
+    let console = settings.get::<bool>(broker_key!("ottla.console.tls")).then_some(CONSOLE);
+    console.into_iter().chain(super::sqs::uses_tls(settings, protocols).then_some(SQS))
 }
 
 fn listener(
@@ -125,9 +130,9 @@ fn listener(
     }
     let rules: String = settings.get(broker_key!("ssl.principal.mapping.rules"));
     let principals = PrincipalMapper::parse(&rules)?;
-    // KIP-684: a SASL_SSL listener asks for certificates only if the setting has its prefix. So does the console.
+    // KIP-684: a SASL_SSL listener asks for certificates only if the setting has its prefix. So do those for HTTP.
     let key = broker_key!("ssl.client.auth");
-    let client_auth: Option<String> = if protocol.uses_sasl() || name == CONSOLE {
+    let client_auth: Option<String> = if protocol.uses_sasl() || [CONSOLE, SQS].contains(&name) {
         settings.get_prefixed(key)
     } else {
         Some(settings.get(key))

@@ -33,6 +33,7 @@ const OF_BROKER: &[&str] = &[
     "offsets.retention.",
     "ottla.cleanup.",
     "ottla.console.",
+    "ottla.sqs.",
     "producer.",
     "replica.",
     "transaction.abort.",

@@ -27,6 +27,9 @@ pub enum Lane {
     ShareDispatch,
     Jobs,
     ReturnedJobs,
+    Sends,
+    Leases,
+    LeaseChanges,
 }
 
 #[derive(Debug)]
@@ -37,7 +40,7 @@ pub struct Plane {
     pub connector: Arc<Connector>,
     pub(super) links: Mutex<BTreeMap<(Lane, BrokerId), Link>>,
     /// Indexed by [`Lane`], and shared by all peers.
-    pub(super) in_flight: [Semaphore; 12],
+    pub(super) in_flight: [Semaphore; 15],
 }
 
 impl Plane {

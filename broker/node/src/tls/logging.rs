@@ -4,6 +4,7 @@ use super::reload::Reloader;
 use super::timestamp;
 use crate::config::{BrokerConfig, InterBrokerTlsMode};
 use crate::network::RepeatLimit;
+use crate::network::delegation::{CONSOLE, SQS};
 use ottla_security::certificates::CertificateInfo;
 use ottla_security::tls::{ClientAuth, Stores};
 use ottla_types::broker_key;
@@ -82,7 +83,7 @@ pub(super) fn warn_of_weak_settings(broker: &BrokerConfig, listener: &str) {
     }
     const KEY: &str = "ssl.client.auth";
     if broker.tls.listeners[listener].client_auth == ClientAuth::None
-        && listener != crate::network::delegation::CONSOLE
+        && ![CONSOLE, SQS].contains(&listener)
         && broker.settings.get::<String>(broker_key!(KEY)) != "none"
         && broker.settings.for_listener(listener).get_prefixed::<String>(broker_key!(KEY)).is_none()
     {

@@ -21,6 +21,7 @@ use ottla_types::balance;
 use ottla_types::jobs::{JobsPage, JobsRequest};
 use ottla_types::mirror::{MirrorRequest, MirrorResponse};
 use ottla_types::move_plan::{MovePlanAction, MovePlanStatus, NewMovePlan};
+use ottla_types::security::AccessSecret;
 use ottla_types::tier::{TierRequest, TierResponse};
 use ottla_types::tolerance::{Tolerance, TopicRules};
 use serde::{Deserialize, Serialize};
@@ -63,6 +64,10 @@ pub enum AdminRequest {
     },
     /// Closes the receiving broker's connections of a principal, except the one that carries this request.
     Disconnect { principal: String },
+    /// Sets the access key with which a user signs SQS requests. Without a secret, the key is deleted.
+    SetAccessKey { user: String, secret: Option<AccessSecret> },
+    /// Lists the users that have an access key.
+    DescribeAccessKeys {},
     /// Requests or renews a restart permit.
     AskPermit(PermitRequest),
     /// Starts a full cluster shutdown. Every unfenced broker gets a forced permit for `duration_ms` (at most
@@ -144,6 +149,10 @@ pub enum AdminResponse {
     #[serde(skip)]
     Backup(Bytes),
     Disconnected(Disconnected),
+    AccessKeys {
+        /// The fingerprint of each user's secret.
+        users: BTreeMap<String, String>,
+    },
     Jobs(Box<JobsPage>),
     Mirror(MirrorResponse),
     Tier(TierResponse),

@@ -5,8 +5,8 @@ use super::{Filter, Selector};
 use ottla_metadata::{ConfigResource, ConfigResourceKind, ConfigSource, Image, StaticSettings, feature};
 use ottla_types::settings::group;
 use ottla_types::share::{
-    BACKOFF, DEAD_LETTER_COPY, DEAD_LETTER_TOPIC, DELIVERY_LIMIT, FILTER, GROUP_HEADER_ENABLE, JOB_RULES,
-    KEY_ORDER, LOCK_DURATION, MAX_BACKOFF, PAUSED, TOPICS, topic_names,
+    BACKOFF, DEAD_LETTER_COPY, DEAD_LETTER_QUEUE, DEAD_LETTER_TOPIC, DELIVERY_LIMIT, FILTER,
+    GROUP_HEADER_ENABLE, JOB_RULES, KEY_ORDER, LOCK_DURATION, MAX_BACKOFF, PAUSED, TOPICS, topic_names,
 };
 use ottla_types::{BrokerId, TimestampMs, topic_key};
 use std::sync::Arc;
@@ -87,6 +87,14 @@ pub struct Config {
 pub fn declared_topics<'a>(image: &'a Image, group_id: &str) -> impl Iterator<Item = &'a str> + use<'a> {
     let list = image.config(&ConfigResource::group(group_id)).and_then(|own| own.get(TOPICS));
     topic_names(list.map_or("", String::as_str))
+}
+
+/// The queue that reads the group's dead-letter topic under an SQS redrive policy.
+#[must_use]
+pub fn dead_letter_queue<'a>(image: &'a Image, group_id: &str) -> Option<&'a str> {
+    let own = image.config(&ConfigResource::group(group_id))?;
+    let (queue, topic) = (own.get(DEAD_LETTER_QUEUE)?.as_str(), own.get(DEAD_LETTER_TOPIC)?.trim());
+    declared_topics(image, queue).any(|name| name == topic).then_some(queue)
 }
 
 #[must_use]

@@ -56,6 +56,12 @@ pub struct Candidates {
 }
 
 impl Candidates {
+    /// The offsets of the letters.
+    #[must_use]
+    pub fn letters(&self) -> Vec<Offset> {
+        self.list.iter().map(|candidate| candidate.offsets.end - 1).collect()
+    }
+
     /// The offsets for which a retry needs each partition's [`Vacancy`].
     #[must_use]
     pub fn by_partition(&self) -> BTreeMap<TopicPartition, Vec<Offset>> {
@@ -148,6 +154,26 @@ impl DeadJobs {
             self.set_handled(0..visible.start, true);
             self.recount();
         }
+    }
+
+    /// Handles the letters that the queue of a redrive policy has finished, according to its stored state.
+    pub fn follow_queue(&mut self, state: &Update) {
+        let finished = state.ranges.iter().filter(|(_, state)| *state == RecordState::Finished);
+        // The queue has never had the letters before its origin.
+        let passed = state.origin.map(|origin| origin.start_offset.max(0)..state.start_offset);
+        for offsets in finished.map(|(offsets, _)| offsets.clone()).chain(passed) {
+            let known = offsets.start..offsets.end.min(self.visible_end).max(offsets.start);
+            for unhandled in Vec::from_iter(self.handled.gaps(&known)) {
+                self.set_handled(unhandled, true);
+                self.recount();
+            }
+        }
+        self.update_charge();
+    }
+
+    #[must_use]
+    pub fn is_handled(&self, letter: Offset) -> bool {
+        self.handled.contains(&letter)
     }
 
     /// Visits the dead jobs within `rest` for one step, and removes from it the offsets that need no further visit.

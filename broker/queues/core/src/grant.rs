@@ -89,7 +89,9 @@ impl Grant {
     pub(super) fn add(&mut self, batch: Arc<LogBatch>, new: Acquired, batch_size: i64) {
         self.records += new.offsets.end - new.offsets.start;
         match (self.has(&batch), self.batches.last_mut()) {
-            (true, Some((_, offsets))) => offsets.end = new.offsets.end,
+            (true, Some((_, offsets))) => {
+                *offsets = offsets.start.min(new.offsets.start)..offsets.end.max(new.offsets.end);
+            }
             _ => {
                 self.bytes += batch.batch.bytes.len();
                 self.batches.push((batch, new.offsets.clone()));

@@ -17,13 +17,16 @@ mod log;
 mod memory;
 mod partition;
 mod record;
+pub mod repeats;
 mod selector;
 mod shard;
 mod stored;
 #[cfg(test)]
 mod tests;
 
-pub use config::{Config, OffsetReset, declared_topics, group_value, groups_with, is_paused};
+pub use config::{
+    Config, OffsetReset, dead_letter_queue, declared_topics, group_value, groups_with, is_paused,
+};
 pub use dead_jobs::{Candidates, DeadJobs, Vacancy};
 pub use grant::{Acquired, Decompressed, Grant, Need};
 pub use holder::Holder;
@@ -32,7 +35,8 @@ pub use listing::Scan;
 pub use log::{Log, LogBatch, Lookup};
 pub use memory::{Account, Charge, MemoryQuota};
 pub use partition::{
-    Acknowledgement, Counters, DeadLetters, Limits, OVERDUE_MS, SessionEnd, SharePartition, SurveyStep,
+    Acknowledgement, Counters, DeadLetters, LeaseAction, LeaseLimits, LeaseOutcome, Limits, OVERDUE_MS,
+    SessionEnd, SharePartition, SurveyStep,
 };
 pub use record::Record;
 pub use selector::{Filter, FilterError, Selector};

@@ -19,11 +19,12 @@ const UPDATE: i16 = 1;
 const OF_LETTERS: i16 = 1_000;
 
 const AVAILABLE: i8 = 0;
+const ACQUIRED: i8 = 1;
 const ACKNOWLEDGED: i8 = 2;
 const ARCHIVING: i8 = 3;
 const ARCHIVED: i8 = 4;
 
-/// In a range, this tag has the time of an available record or the cause of an archiving one.
+/// In a range, this tag has the time of an available or a leased record, or the cause of an archiving one.
 const DETAIL_TAG: u32 = 100;
 const INTERRUPTIONS_TAG: u32 = 101;
 
@@ -140,6 +141,7 @@ fn from_json<T: DeserializeOwned>(body: &mut Reader<'_>, field: &'static str) ->
 fn write_range(writer: &mut Writer, (offsets, state): &(Range<Offset>, RecordState)) {
     let (id, count, detail, interruptions) = match *state {
         RecordState::Available { count, at_ms, interruptions } => (AVAILABLE, count, at_ms, interruptions),
+        RecordState::Leased { count, until_ms } => (ACQUIRED, count, until_ms, 0),
         RecordState::Archiving { count, cause } => (ARCHIVING, count, cause as i64, 0),
         RecordState::Finished => (ACKNOWLEDGED, 0, 0, 0),
     };
@@ -212,6 +214,7 @@ fn read_range(reader: &mut Reader<'_>) -> Result<(Range<Offset>, RecordState), R
         .find(|it| *it as i64 == detail);
     let state = match (id, cause) {
         (AVAILABLE, _) => RecordState::Available { count, at_ms: detail, interruptions },
+        (ACQUIRED, _) => RecordState::Leased { count, until_ms: detail },
         (ARCHIVING, Some(cause)) => RecordState::Archiving { count, cause },
         (ACKNOWLEDGED | ARCHIVED, _) => RecordState::Finished,
         _ => return Err(RecordError::Value { field: "delivery state", value: id.into() }),

@@ -94,7 +94,8 @@ impl Selector {
         self.other_queues.is_empty() && self.filter.is_empty()
     }
 
-    pub(super) fn selects(&self, record: &RecordRef<'_>) -> bool {
+    #[must_use]
+    pub fn selects(&self, record: &RecordRef<'_>) -> bool {
         let is_for_other = !self.other_queues.is_empty()
             && last_header(record, delivery::GROUP).is_some_and(|named| self.other_queues.contains(named));
         !is_for_other && self.filter.matches(record)

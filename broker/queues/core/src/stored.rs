@@ -59,6 +59,8 @@ pub enum RecordState {
         #[serde(default, skip_serializing_if = "is_default")]
         interruptions: i8,
     },
+    /// An SQS worker has the record until this time. `count` includes that delivery. This needs `share.version` 4.
+    Leased { count: i16, until_ms: TimestampMs },
     /// The record's dead letter may not have been written yet.
     Archiving { count: i16, cause: Cause },
     /// The record is acknowledged, archived, or left to the schedule.

@@ -6,8 +6,9 @@ use super::copies::CopyRequest;
 use super::dead_jobs::DeadCounts;
 use super::describe::Progress;
 use super::jobs::ReturnCall;
+use super::leases::{Lease, LeaseRequest, Leasing};
 use super::retention::StartOffsets;
-use super::{Dependencies, Queues};
+use super::{Dependencies, Queues, sends};
 use base64::prelude::{BASE64_STANDARD, Engine};
 use bytes::Bytes;
 use futures::future::join_all;
@@ -20,7 +21,8 @@ use ottla_node::rpc::Peers;
 use ottla_node::rpc::plane::Lane;
 use ottla_protocol::ApiKey;
 use ottla_queues_core::dispatch::{Demand, Members, Notice};
-use ottla_queues_core::{Operation, Response, ShareKey, Snapshot, Vacancy};
+use ottla_queues_core::repeats::Placed;
+use ottla_queues_core::{LeaseAction, LeaseOutcome, Operation, Response, ShareKey, Snapshot, Vacancy};
 use ottla_types::jobs::{JobsPage, JobsRequest};
 use ottla_types::{ApiError, BrokerId, ErrorCode, Offset, TopicId, TopicIdPartition, TopicPartition};
 use serde::{Deserialize, Serialize};
@@ -62,6 +64,12 @@ pub enum Call {
     Copies(CopyRequest),
     /// To the coordinator of the consumer group in which 0.5.0 stored a share group's redrives.
     RedrivenEnd(Arc<str>, TopicPartition),
+    /// These three go to the leader of the partitions.
+    Send(sends::Send),
+    Lease(LeaseRequest),
+    ChangeLeases(ShareKey, Vec<(Lease, LeaseAction)>),
+    /// To a broker at which SQS workers wait for the group.
+    JobsDue(Arc<str>),
 }
 
 #[derive(Debug, Clone, Serialize, Deserialize)]
@@ -81,6 +89,9 @@ pub enum Reply {
     DeadCounts(DeadCounts),
     /// Each batch is in Base64.
     Copies(Vec<Option<String>>),
+    Sent(Result<Vec<Placed>, ApiError>),
+    Leased(Result<Leasing, ApiError>),
+    LeasesChanged(Result<Vec<LeaseOutcome>, ApiError>),
 }
 
 type Outcome = Result<Reply, ErrorCode>;
@@ -129,6 +140,11 @@ impl Exchange for Remote {
         1
     }
 
+    /// The batches of one request have about a megabyte.
+    fn weight((call, _): &Self::Item) -> usize {
+        if let Call::Send(send) = call { 1 + send.batch.0.len() / 1024 } else { 1 }
+    }
+
     fn is_withdrawn((_, sender): &Self::Item) -> bool {
         sender.is_closed()
     }
@@ -144,7 +160,7 @@ impl Exchange for Remote {
     }
 }
 
-async fn batched(batcher: &Arc<Batcher<Remote>>, to: BrokerId, call: Call) -> Option<Outcome> {
+pub(super) async fn batched(batcher: &Arc<Batcher<Remote>>, to: BrokerId, call: Call) -> Option<Outcome> {
     let (sender, receiver) = oneshot::channel();
     batcher.submit(to, (call, sender));
     receiver.await.ok()
@@ -180,6 +196,11 @@ impl Queues {
             Call::Return(key, call) => Box::pin(self.answer_return(&key, call)).await?,
             Call::CountDead(key) => Reply::DeadCounts(Box::pin(self.count_dead_led(key)).await?),
             Call::Copies(request) => Box::pin(self.read_copies(request)).await?,
+            Call::Send(send) => Reply::Sent(Box::pin(self.send_led(send)).await),
+            Call::Lease(request) => Reply::Leased(self.lease_led(&request)),
+            Call::ChangeLeases(key, changes) => {
+                Reply::LeasesChanged(self.change_leases_led(&key, &changes).await)
+            }
             other => self.answer(other).await?,
         })
     }
@@ -194,6 +215,10 @@ impl Queues {
             Call::IsAlive(group, member) => self.is_alive(&group, &member).await.map(Reply::IsAlive),
             Call::StartOffsets(topics) => self.start_offsets(&topics).map(Reply::StartOffsets),
             Call::RedrivenEnd(group, at) => self.redriven_end(&group, &at).await.map(Reply::Offset),
+            Call::JobsDue(group) => {
+                self.wake_line(&group);
+                Ok(Reply::Nothing)
+            }
             _ => Err(ErrorCode::InvalidRequest),
         }
     }
@@ -270,7 +295,7 @@ impl Queues {
 
     /// Returns `None` if this broker leads the partition.
     pub(super) fn other_leader(&self, id: TopicIdPartition) -> Result<Option<BrokerId>, ErrorCode> {
-        match self.broker.metadata.image().partition(id).ok_or(ErrorCode::UnknownTopicOrPartition)?.leader {
+        match self.broker.metadata.peek().partition(id).ok_or(ErrorCode::UnknownTopicOrPartition)?.leader {
             BrokerId::NONE => Err(ErrorCode::LeaderNotAvailable),
             leader => Ok((leader != self.broker.config.node_id).then_some(leader)),
         }

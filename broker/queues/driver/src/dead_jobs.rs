@@ -12,7 +12,8 @@ use futures::future::join_all;
 use ottla_coordinator::StateTopic;
 use ottla_groups_core::offsets::FetchGroup;
 use ottla_queues_core::{
-    Candidates, DeadJobs, Operation, Scan, ShareKey, Snapshot, Vacancy, Version, group_value,
+    Candidates, DeadJobs, Operation, Scan, ShareKey, Snapshot, Vacancy, Version, dead_letter_queue,
+    group_value,
 };
 use ottla_replication::replicas::Partition;
 use ottla_types::jobs::{JobsPage, Verb};
@@ -60,6 +61,11 @@ impl Queues {
         let ids = (0..topic.partitions.len() as i32)
             .map(|partition| TopicIdPartition { topic_id: topic.id, partition });
         Some((name, ids.map(|id| ShareKey::of_letters(group.clone(), id)).collect()))
+    }
+
+    /// Under an SQS redrive policy, the letters are also the jobs of this share-partition. Ending one ends the other.
+    fn queue_of_letters(&self, key: &ShareKey) -> Option<ShareKey> {
+        Some(ShareKey::of_jobs(dead_letter_queue(&self.broker.metadata.image(), &key.group)?, key.id))
     }
 
     /// Returns `None` for a group without dead letters.
@@ -173,11 +179,17 @@ impl Queues {
             None => self.load_letters(key, replica, version.is_some()).await?,
         };
         // A new leader's high watermark may be behind, and would hide the latest letters.
-        let state = loaded.replica.lock_unless_hung().ok_or(ErrorCode::KafkaStorageError)?;
-        let end = state.leader()?.latest_offset().map_err(|_| ErrorCode::LeaderNotAvailable)?;
-        drop(state);
+        let end = {
+            let state = loaded.replica.lock_unless_hung().ok_or(ErrorCode::KafkaStorageError)?;
+            state.leader()?.latest_offset().map_err(|_| ErrorCode::LeaderNotAvailable)?
+        };
         let start = view_of(&loaded.replica)?.log_start_offset.max(redriven_end.min(end));
         loaded.machine.handle_log_change(start..end);
+        if let Some(queue) = self.queue_of_letters(key)
+            && let Some(stored) = self.call_coordinator(&queue, Operation::Read).await?
+        {
+            loaded.machine.follow_queue(&stored.state);
+        }
         loaded.used_ms = self.broker.clock.now_ms();
         loaded.log.now_ms = loaded.used_ms;
         Ok(loaded)
@@ -331,11 +343,16 @@ impl Loaded {
         } else {
             BTreeMap::new()
         };
+        let mut letters = found.letters();
         self.machine.apply(&mut scan, found, &vacancies, queues.broker.clock.wall_ms())?;
         if scan.request.is_change() {
             let refused = self.transfer(queues).await?;
             for (at, _) in vacancies.iter().filter(|(_, (id, _))| refused.contains(id)) {
                 scan.page.tally.refuse(at);
+            }
+            if let Some(queue) = queues.queue_of_letters(&self.key) {
+                letters.retain(|letter| self.machine.is_handled(*letter));
+                queues.finish_led(&queue, &letters).await?;
             }
         }
         Ok(scan.page)

@@ -22,6 +22,8 @@ const SURVEY_TIMEOUT: Duration = Duration::from_millis(500);
 const SURVEY_PERCENT: usize = 85;
 /// Longer than the time between two samples.
 const WATCH_MS: u64 = 30_000;
+/// A queue counts as having SQS workers for this long after a poll.
+const POLLED_MS: u64 = 60_000;
 
 #[derive(Debug, Clone, Serialize, Deserialize)]
 pub struct Progress {
@@ -100,9 +102,15 @@ impl Queues {
                 continue;
             }
             let view = view_of(&replica)?;
-            let live = partition.update(|live, _| {
+            let live = partition.update(|live, now| {
                 let machine = live.machine.as_mut().filter(|_| live.created_ms == version.created_ms)?;
-                Some(self.progress(machine, view))
+                let mut progress = self.progress(machine, view);
+                let has_polled = live.polled_ms.is_some_and(|polled_ms| now.now_ms < polled_ms + POLLED_MS);
+                progress
+                    .due
+                    .iter_mut()
+                    .for_each(|due| due.is_polled = has_polled || machine.leased_records() > 0);
+                Some(progress)
             });
             if live.is_some() {
                 return Ok(live);

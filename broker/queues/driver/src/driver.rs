@@ -35,9 +35,11 @@ pub(super) async fn run(queues: Arc<Queues>, partition: Arc<LedPartition>) {
         _ = driver.survey() => {}
         () = dead_letters::run(&queues, &partition) => {}
         () = copies::run(&queues, &partition) => {}
+        () = driver.notify_watchers() => {}
     }
     queues.partitions.lock().remove(&partition.key);
     partition.close();
+    queues.wake_watchers(&partition);
 }
 
 impl Queues {
@@ -108,6 +110,13 @@ impl Driver<'_> {
                 Some(0) => tokio::task::yield_now().await,
                 Some(ms) => _ = timeout(Duration::from_millis(ms), self.partition.changed.notified()).await,
             }
+        }
+    }
+
+    async fn notify_watchers(&self) {
+        loop {
+            self.partition.watchers_due.notified().await;
+            self.queues.wake_watchers(self.partition);
         }
     }
 

@@ -133,7 +133,7 @@ impl Queues {
     }
 
     /// Returns `None` if the share-partition has no state.
-    async fn load(
+    pub(super) async fn load(
         self: &Arc<Self>,
         key: &ShareKey,
         is_change: bool,

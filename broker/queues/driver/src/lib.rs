@@ -2,7 +2,8 @@
 //!
 //! A broker has three roles. As a partition's leader it serves [`sessions`] from a [`LedPartition`], as a share
 //! coordinator it stores their state, and as a group coordinator it creates, resets and monitors that state. The
-//! leader of a dead-letter partition also keeps track of the [`dead_jobs`] in it.
+//! leader of a dead-letter partition also keeps track of the [`dead_jobs`] in it. Any broker passes on the [`polls`]
+//! and [`sends`] of SQS clients.
 
 mod backlogs;
 mod batch_cache;
@@ -18,16 +19,21 @@ mod disconnects;
 mod driver;
 mod group_state;
 mod jobs;
+mod leases;
 mod log_view;
 mod metrics;
 mod partition;
+mod polls;
 mod retention;
 mod samples;
+mod sends;
 mod served_group;
 pub mod sessions;
 
 pub use describe::Progress;
+pub use leases::{Lease, Leased, NoJob};
 pub use partition::{LedPartition, Waiter};
+pub use polls::{Delivery, Line, Poll, Retries};
 pub use served_group::ServedGroup;
 
 use calls::Remote;
@@ -54,7 +60,7 @@ use samples::Sample;
 use served_group::Permits;
 use sessions::Sessions;
 use std::collections::{BTreeMap, BTreeSet};
-use std::sync::Arc;
+use std::sync::{Arc, Weak};
 use std::time::Duration;
 use tokio::sync::Semaphore;
 use tokio::task::JoinSet;
@@ -95,6 +101,12 @@ pub struct Queues {
     to_leaders: Arc<Batcher<Remote>>,
     /// For the calls that wait for nothing.
     to_brokers: Arc<Batcher<Remote>>,
+    /// The calls for SQS clients. Only those for leases wait for no write.
+    sends: Arc<Batcher<Remote>>,
+    leases: Arc<Batcher<Remote>>,
+    lease_changes: Arc<Batcher<Remote>>,
+    lines: Mutex<BTreeMap<Arc<str>, Weak<Line>>>,
+    recent_ids: Mutex<BTreeMap<TopicIdPartition, sends::Slot>>,
     dead_letter_writes: Semaphore,
     /// The long surveys take turns.
     survey_steps: Semaphore,
@@ -130,6 +142,11 @@ impl Queues {
             to_coordinators: Batcher::new(Remote::new(&broker, Lane::ShareState, write_timeout)),
             to_leaders: Batcher::new(Remote::new(&broker, Lane::ShareProgress, write_timeout)),
             to_brokers: Batcher::new(Remote::new(&broker, Lane::ShareDispatch, write_timeout)),
+            sends: Batcher::new(Remote::new(&broker, Lane::Sends, write_timeout)),
+            leases: Batcher::new(Remote::new(&broker, Lane::Leases, write_timeout)),
+            lease_changes: Batcher::new(Remote::new(&broker, Lane::LeaseChanges, write_timeout)),
+            lines: Mutex::default(),
+            recent_ids: Mutex::default(),
             survey_steps: Semaphore::new(1),
             confirmations: confirmations::Confirmations::default(),
             dead_letter_writes: Semaphore::new(CONCURRENT_DEAD_LETTER_WRITES),

@@ -16,6 +16,7 @@ const BUCKET_BACKOFF: Duration = Duration::from_secs(1);
 pub(super) struct LogView {
     pub leader_epoch: LeaderEpoch,
     pub log_start_offset: Offset,
+    pub log_end_offset: Offset,
     last_stable_offset: Offset,
     high_watermark: Offset,
 }
@@ -27,6 +28,7 @@ impl LogView {
         Ok(Self {
             leader_epoch: replica.leader_epoch(),
             log_start_offset: log.log_start_offset(),
+            log_end_offset: log.log_end_offset(),
             last_stable_offset: log.last_stable_offset(high_watermark),
             high_watermark,
         })

@@ -5,6 +5,7 @@
 
 use super::Queues;
 use super::batch_cache::{BatchCache, CACHE_ACCOUNT, CACHE_PERCENT};
+use super::leases::LeaseCount;
 use super::metrics::QueueMetrics;
 use ottla_groups_core::Refusal;
 use ottla_node::process::clock::Clock;
@@ -13,9 +14,9 @@ use ottla_queues_core::{
     SharePartition,
 };
 use ottla_replication::replicas::{Partition, locking};
-use ottla_types::{ErrorCode, LeaderEpoch, TimestampMs, Timestamps, fail_point};
+use ottla_types::{BrokerId, ErrorCode, LeaderEpoch, TimestampMs, Timestamps, fail_point};
 use parking_lot::Mutex;
-use std::collections::{BTreeMap, VecDeque};
+use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering::SeqCst};
 use tokio::sync::{Notify, oneshot};
@@ -72,6 +73,11 @@ pub(super) struct State {
     pub watched_until_ms: u64,
     /// The time of the last fetch, which shows that the group may read the topic.
     pub fetched_ms: Option<u64>,
+    /// The same for an SQS worker alone.
+    pub polled_ms: Option<u64>,
+    /// The brokers at which SQS workers wait for jobs.
+    pub watchers: BTreeSet<BrokerId>,
+    pub lease_count: Option<LeaseCount>,
     /// The number of the period in which the driver took its last turn.
     pub tick: u64,
     /// The time at which the driver takes its next turn at the latest.
@@ -111,11 +117,12 @@ pub struct LedPartition {
     pub(super) since_epoch: LeaderEpoch,
     state: Mutex<State>,
     decompressed: Mutex<(Decompressed, Charge)>,
-    /// Each of these four wakes one loop of the driver.
+    /// Each of these five wakes one loop of the driver.
     pub(super) changed: Arc<Notify>,
     pub(super) write_due: Notify,
     pub(super) letters_due: Notify,
     pub(super) survey_due: Notify,
+    pub(super) watchers_due: Notify,
     /// Why the dead letters that are due have not been written in spite of several retries.
     pub(super) letter_failure: Mutex<Option<String>>,
     clock: Clock,
@@ -148,6 +155,9 @@ impl LedPartition {
             unsurveyed: Vec::new(),
             watched_until_ms: 0,
             fetched_ms: None,
+            polled_ms: None,
+            watchers: BTreeSet::new(),
+            lease_count: None,
             tick: 0,
             next_turn_ms: 0,
         };
@@ -161,6 +171,7 @@ impl LedPartition {
             write_due: Notify::new(),
             letters_due: Notify::new(),
             survey_due: Notify::new(),
+            watchers_due: Notify::new(),
             decompressed: Mutex::new((Decompressed::default(), caches.charge(0))),
             letter_failure: Mutex::default(),
             clock: broker.clock,
@@ -182,6 +193,12 @@ impl LedPartition {
         self.metrics.add(std::mem::take(&mut machine.counters));
         if let Some(first) = state.waiters.front().filter(|_| machine.may_have_records(now)) {
             first.wake.notify_one();
+        }
+        if !state.watchers.is_empty() && machine.has_backlog(now) {
+            self.watchers_due.notify_one();
+        }
+        if let Some(count) = &mut state.lease_count {
+            count.set(machine.leased_records());
         }
         if !state.unsurveyed.is_empty() {
             self.survey_due.notify_one();
@@ -340,6 +357,7 @@ impl LedPartition {
         self.update(|state, _| {
             (state.is_closed, state.machine, state.unconfirmed) = (true, None, Vec::new());
             state.unsurveyed.clear();
+            state.lease_count = None;
             state.log.clear();
             state.members.values().for_each(|member| member.waiter.wake.notify_one());
         });

@@ -65,6 +65,12 @@ impl QueueLags for Queues {
     fn group_lags(&self) -> BTreeMap<Arc<str>, TotalLag> {
         self.samples_by_group().into_iter().map(|(group, samples)| (group, total_lag(&samples))).collect()
     }
+
+    fn polled_groups(&self) -> BTreeSet<Arc<str>> {
+        let samples = self.samples.lock();
+        let polled = samples.iter().filter(|(_, sample)| sample.due().is_some_and(|due| due.is_polled));
+        polled.map(|(key, _)| key.group.clone()).collect()
+    }
 }
 
 impl Queues {
@@ -94,6 +100,8 @@ impl Queues {
                 join_all(some.iter().map(|group| self.count_dead(group))).await;
             }
             self.unload_unused_letters();
+            self.expire_recent_ids();
+            self.lines.lock().retain(|_, line| line.strong_count() > 0);
         }
     }
 

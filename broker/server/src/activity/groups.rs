@@ -4,6 +4,7 @@
 //! limit. Groups with members come first, and abandoned ones last. A response counts what it lacks.
 
 use super::Monitor;
+use ottla_groups::QueueLags;
 use ottla_groups::positions::{Position, least_positions, positions};
 use ottla_groups_core::coordinator::{GroupSummary, GroupType};
 use ottla_metadata::Image;
@@ -249,6 +250,8 @@ impl Monitor {
         rows.sort_unstable_by(|a, b| a.id.cmp(&b.id));
         // A group whose members have come or gone meanwhile was listed twice.
         rows.dedup_by(|a, b| a.id == b.id);
+        let polled = self.queues.polled_groups();
+        rows.iter_mut().for_each(|row| row.members += usize::from(polled.contains(&row.id)));
         for ((group, topic), lag) in self.queues.lags() {
             if let Ok(index) = rows.binary_search_by(|row| row.id.cmp(&group)) {
                 rows[index].lags.push((topic, lag.map(i64::unsigned_abs)));

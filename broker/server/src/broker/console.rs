@@ -1,7 +1,7 @@
 //! Binds the console's port, and hands it over together with a gateway to the broker.
 
 use super::Broker;
-use ottla_access::gateway::{Gateway, Start};
+use ottla_access::gateway::{Entrance, Gateway, Start};
 use ottla_node::config::{ConsoleConfig, Endpoint};
 use ottla_node::network::delegation::{CONSOLE, LocalConnector};
 use ottla_node::network::{BindError, BoundListener};
@@ -30,6 +30,22 @@ fn bind_default(Endpoint { host, port, .. }: &Endpoint) -> Option<BoundListener>
 }
 
 impl Broker {
+    pub(super) fn entrance(&self, listener: &'static str) -> Arc<Entrance> {
+        let services = &self.services;
+        Arc::new(Entrance {
+            listener,
+            broker: services.config.clone(),
+            clock: services.clock,
+            authenticator: services.authenticator.clone(),
+            authorization: services.authorization.clone(),
+            usage: services.usage.clone(),
+            peers: self.peers.clone(),
+            metadata: services.metadata.clone(),
+            local: LocalConnector::new(&self.server),
+            tls: self.server.tls_of(listener),
+        })
+    }
+
     /// Returns the console's URL. A console that fails to start does not stop the broker.
     pub(super) fn start_console(&self, explicit: Option<BoundListener>, start: Start) -> Option<String> {
         let services = &self.services;
@@ -44,16 +60,10 @@ impl Broker {
         );
         let gateway = Gateway {
             config,
-            broker: services.config.clone(),
-            clock: services.clock,
-            authenticator: services.authenticator.clone(),
+            entrance: self.entrance(CONSOLE),
             sessions: services.console_sessions.clone(),
-            peers: self.peers.clone(),
             replicas: services.replicas.clone(),
             lease: services.registration.lease.clone(),
-            metadata: services.metadata.clone(),
-            local: LocalConnector::new(&self.server),
-            tls: self.server.tls_of(CONSOLE),
             searching_session: Default::default(),
         };
         services.activity.enable();

@@ -12,6 +12,7 @@ mod components;
 mod console;
 mod container;
 mod sizing;
+mod sqs;
 
 pub use check::{Checked, check, check_dirs};
 
@@ -35,7 +36,7 @@ use ottla_node::disk::{DirActivities, WatchedDisk};
 use ottla_node::file_modes;
 use ottla_node::metrics::{Metrics, MetricsOptions};
 use ottla_node::network::delegation::LocalConnector;
-use ottla_node::network::{BindError, BoundListener, NetConfig, Server};
+use ottla_node::network::{BindError, BoundListener, BoxFuture, NetConfig, Server};
 use ottla_node::process::signals::StopSignals;
 use ottla_node::process::{Host, memory};
 use ottla_node::rpc::Peers;
@@ -52,6 +53,7 @@ use ottla_runtime::Pool;
 use ottla_runtime::pooled;
 use ottla_storage::{DirsError, DirsOptions, Disk, LogDirs, find_metadata_dir};
 use ottla_types::fail_point;
+use parking_lot::Mutex;
 use std::io::Write;
 use std::path::PathBuf;
 use std::sync::Arc;
@@ -62,8 +64,15 @@ use tokio::task::JoinSet;
 /// A task that waits for one log directory must not keep the others from being synced.
 const TASK_END_TIMEOUT: Duration = Duration::from_secs(5);
 
+/// The listeners whose crates this one does not depend on.
+#[derive(Debug, Clone, Copy)]
+pub struct Extensions {
+    pub console: Start,
+    pub sqs: sqs::StartSqs,
+}
+
 /// Runs a broker as this process, blocking until a stop signal or a fatal error.
-pub fn run(mut config: BrokerConfig, start_console: Option<Start>) -> Result<(), StartError> {
+pub fn run(mut config: BrokerConfig, extensions: Option<Extensions>) -> Result<(), StartError> {
     memory::tune_allocator(config.worker_threads);
     let levels = logging::init_with_audit(config.log_format, &config.log_level, &config.audit)?;
     match ottla_node::network::raise_descriptor_limit() {
@@ -75,11 +84,15 @@ pub fn run(mut config: BrokerConfig, start_console: Option<Start>) -> Result<(),
         Err(error) => tracing::warn!(%error, "cannot raise the open file limit; check ulimit -n"),
     }
     file_modes::close_data_dirs(&config);
-    Pool::run(config.worker_threads, serve(config, levels, start_console))?
+    Pool::run(config.worker_threads, serve(config, levels, extensions))?
 }
 
 #[expect(clippy::disallowed_methods, reason = "the task only waits for signals")]
-async fn serve(config: BrokerConfig, levels: Levels, start_console: Option<Start>) -> Result<(), StartError> {
+async fn serve(
+    config: BrokerConfig,
+    levels: Levels,
+    extensions: Option<Extensions>,
+) -> Result<(), StartError> {
     let mut signals = StopSignals::install()?;
     let stop = Arc::new(Notify::new());
     let notifier = stop.clone();
@@ -91,12 +104,15 @@ async fn serve(config: BrokerConfig, levels: Levels, start_console: Option<Start
     });
     let starting = async {
         let console = console::bind_explicit(config.console.as_ref())?;
-        let broker = Broker::start(config, levels, Host::local()).await?;
+        let sqs = sqs::bind(&config)?;
+        let mut broker = Broker::start(config, levels, Host::local()).await?;
         if let Some(cluster_id) = broker.peers.cluster_id() {
             file_modes::close_bucket(&broker.services.config, cluster_id);
         }
         broker.services.mirrors.connect_in_process(LocalConnector::new(&broker.server));
-        broker.print_banner(start_console.and_then(|start| broker.start_console(console, start)).as_deref());
+        let sqs = extensions.map_or(Ok(None), |start| broker.start_sqs(sqs, start.sqs))?;
+        let console = extensions.and_then(|start| broker.start_console(console, start.console));
+        broker.print_banner(console.as_deref(), sqs.as_deref());
         ottla_runtime::spawn(container::follow(broker.services.config.clone()));
         memory::drop_startup_pages();
         Ok(broker)
@@ -114,6 +130,8 @@ pub struct Broker {
     node: quorum::RunningNode,
     server: Server,
     http: Option<HttpServer>,
+    /// The lock only lets the broker be shared between threads.
+    stop_sqs: Mutex<Option<BoxFuture<()>>>,
 }
 
 fn new_metrics(config: &BrokerConfig) -> Arc<Metrics> {
@@ -223,7 +241,17 @@ impl Broker {
         backup::before_start(&services).await;
         gate.open(services.clone(), health);
         services.dir_mover.resume();
-        Ok(Self { services, lifecycle, peers: base.peers, fetchers, background, node, server, http })
+        Ok(Self {
+            services,
+            lifecycle,
+            peers: base.peers,
+            fetchers,
+            background,
+            node,
+            server,
+            http,
+            stop_sqs: Mutex::default(),
+        })
     }
 
     /// Runs the broker that `starting` yields until a fatal error or until `stop` is notified. The first
@@ -259,7 +287,8 @@ impl Broker {
 
     /// Stops accepting requests, completes those in flight, and syncs and closes the logs.
     async fn stop(self) {
-        let Self { services, fetchers, mut background, node, server, .. } = self;
+        let Self { services, fetchers, mut background, node, server, stop_sqs, .. } = self;
+        sqs::stop(stop_sqs.into_inner()).await;
         services.diagnostics.flush();
         tracing::info!("stopping");
         for replica in services.replicas.partitions() {
@@ -289,12 +318,13 @@ impl Broker {
         tracing::info!("stopped");
     }
 
-    fn print_banner(&self, console: Option<&str>) {
+    fn print_banner(&self, console: Option<&str>, sqs: Option<&str>) {
         let banner = Banner {
             config: &self.services.config,
             cluster_id: self.services.dirs.cluster_id(),
             http: self.http.as_ref().map(HttpServer::address),
             console,
+            sqs,
         };
         // A closed stdout is no reason to stop.
         let _ = std::io::stdout().write_all(format!("{}\n", logging::banner(&banner)).as_bytes());

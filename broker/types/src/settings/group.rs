@@ -36,7 +36,7 @@ mod tests {
 
     #[test]
     fn every_default_is_valid_and_is_the_brokers() {
-        assert_eq!(all().count(), 30);
+        assert_eq!(all().count(), 43);
         for setting in all() {
             let default = setting.default.unwrap();
             assert_eq!(setting.violation(default), None, "{}", setting.key);

@@ -55,6 +55,9 @@ pub(crate) struct BrokerArgs {
     /// Address of the web console, or `none` to disable it.
     #[arg(long, value_name = "HOST:PORT")]
     console: Option<String>,
+    /// Address of the SQS API, such as localhost:9324 (ottla.sqs.listener).
+    #[arg(long, value_name = "HOST:PORT")]
+    sqs: Option<String>,
     /// ID of this broker (node.id).
     #[arg(long, value_name = "ID")]
     node_id: Option<u32>,
@@ -100,7 +103,7 @@ pub(crate) fn run(args: BrokerArgs) -> anyhow::Result<()> {
     let load = || BrokerConfig::load(&sources).map_err(|_| ottla_server::check(&sources).errors);
     ottla_server::run(
         if is_secure { secure::configure(sources.clone())? } else { load()? },
-        Some(ottla_console::start),
+        Some(ottla_server::Extensions { console: ottla_console::start, sqs: ottla_sqs::start }),
     )?;
     Ok(())
 }
@@ -119,6 +122,7 @@ fn flags(args: BrokerArgs) -> Vec<String> {
         ("listeners", listeners),
         ("ottla.http.listener", args.http.map(optional)),
         ("ottla.console.listener", args.console.map(optional)),
+        ("ottla.sqs.listener", args.sqs.map(optional)),
         ("node.id", args.node_id.map(|id| id.to_string())),
         ("ottla.log.format", args.log_format),
         ("ottla.log.level", args.log_level),

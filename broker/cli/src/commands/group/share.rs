@@ -10,12 +10,11 @@ use ottla_client::{Admin, ClientError, GroupDescription, Isolation, OffsetSpec};
 use ottla_types::ErrorCode;
 use ottla_types::share::TOPICS;
 use std::collections::{BTreeMap, BTreeSet};
-use std::time::{Duration, Instant};
+use std::time::Instant;
 
 pub(crate) const OFFSET_RESET: &str = "share.auto.offset.reset";
 /// A coordinator may apply a group's settings this much later than the controller.
-pub(crate) const SETTINGS_DELAY: Duration = Duration::from_secs(5);
-pub(crate) const POLL_INTERVAL: Duration = Duration::from_millis(50);
+pub(crate) use ottla_admin::queue::{POLL_INTERVAL, SETTINGS_DELAY};
 
 pub(crate) fn require_share_group(group: &GroupDescription) -> anyhow::Result<()> {
     ensure!(group.kind == "share", "{:?} is a consumer group, so it cannot be a queue", group.id);

@@ -3,7 +3,8 @@
 use super::Target;
 use crate::commands::group::share::require_share_group;
 use anyhow::ensure;
-use ottla_client::{Admin, AlterOp, ClientError, ConfigEntry, ConfigResource, GroupDescription};
+use ottla_admin::queue::change_settings;
+use ottla_client::{Admin, ClientError, ConfigEntry, ConfigResource, GroupDescription};
 use ottla_types::ErrorCode;
 use ottla_types::share::{DEAD_LETTER_TOPIC, JOB_RULES, TOPICS, topic_names};
 use std::collections::{BTreeMap, BTreeSet};
@@ -58,19 +59,19 @@ impl Queue {
     }
 
     pub(super) async fn validate(&self, settings: Settings) -> Result<(), ClientError> {
-        self.admin.alter_configs(&ConfigResource::group(&self.name), &assignments(settings), true).await
+        change_settings(&self.admin, &self.name, assignments(settings), true).await
     }
 
     pub(super) async fn set(&self, settings: Settings) -> Result<(), ClientError> {
-        self.admin.alter_configs(&ConfigResource::group(&self.name), &assignments(settings), false).await
+        change_settings(&self.admin, &self.name, assignments(settings), false).await
     }
 
     pub(super) async fn unset(&self, keys: impl IntoIterator<Item = &str>) -> Result<(), ClientError> {
-        let changes: Vec<_> = keys.into_iter().map(|key| (key.to_owned(), AlterOp::Delete)).collect();
-        self.admin.alter_configs(&ConfigResource::group(&self.name), &changes, false).await
+        change_settings(&self.admin, &self.name, keys.into_iter().map(|key| (key.to_owned(), None)), false)
+            .await
     }
 }
 
-fn assignments(settings: Settings) -> Vec<(String, AlterOp)> {
-    settings.into_iter().map(|(key, value)| (key, AlterOp::Set(value))).collect()
+fn assignments(settings: Settings) -> impl Iterator<Item = (String, Option<String>)> {
+    settings.into_iter().map(|(key, value)| (key, Some(value)))
 }

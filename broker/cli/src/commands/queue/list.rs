@@ -71,7 +71,14 @@ fn print(queues: &[Summary]) -> std::io::Result<()> {
         let paused = queue.status.as_ref().map(|status| if status.is_paused { "yes" } else { "no" });
         let mut topics: BTreeSet<&str> = queue.lag.offsets.keys().map(|at| at.topic.as_str()).collect();
         topics.extend(queue.status.iter().flat_map(|status| &status.topics).map(String::as_str));
-        let mut cells = vec![name.clone(), output::or_dash(paused), queue.group.members.len().to_string()];
+        let is_polled =
+            queue.lag.offsets.values().flatten().any(|it| it.due.as_ref().is_some_and(|due| due.is_polled));
+        let workers = match (queue.group.members.len(), is_polled) {
+            (members, false) => members.to_string(),
+            (0, true) => "SQS".to_owned(),
+            (members, true) => format!("{members}+SQS"),
+        };
+        let mut cells = vec![name.clone(), output::or_dash(paused), workers];
         cells.extend(
             [lag.records, totals.due, totals.in_flight, totals.delayed, totals.dead].map(output::or_dash),
         );

@@ -1,5 +1,6 @@
-//! `ottla user` manages the SCRAM credentials with which users log in.
+//! `ottla user` manages the SCRAM credentials and the access keys with which users log in.
 
+mod access_key;
 mod disconnect;
 
 use crate::args::{ConnectArgs, OutputArgs};
@@ -19,6 +20,7 @@ Examples:
   ottla user create alice                                 generate a password and print it
   ottla user create alice --password-file alice.txt
   printenv PASSWORD | ottla user set-password alice --password-file -
+  ottla user access-key alice > alice.env                 a key for the SQS API
   ottla user list
   ottla user delete alice && ottla user disconnect alice
 
@@ -37,6 +39,8 @@ enum UserCommand {
     Create(PasswordArgs),
     /// Replace the password of a user.
     SetPassword(PasswordArgs),
+    /// Create the key with which a user signs SQS requests, and print the variables for an SDK.
+    AccessKey(access_key::AccessKeyArgs),
     /// List users with their mechanisms.
     #[command(visible_alias = "ls")]
     List(ListArgs),
@@ -88,6 +92,7 @@ pub(crate) async fn run(args: UserArgs) -> anyhow::Result<()> {
     match args.command {
         UserCommand::Create(args) => create(args).await,
         UserCommand::SetPassword(args) => set_password(args).await,
+        UserCommand::AccessKey(args) => access_key::run(args).await,
         UserCommand::List(args) => list(args).await,
         UserCommand::Delete(args) => delete(args).await,
         UserCommand::Disconnect(args) => disconnect::run(args).await,
@@ -149,20 +154,28 @@ fn read_password(path: &Path) -> anyhow::Result<Password> {
 }
 
 async fn list(args: ListArgs) -> anyhow::Result<()> {
-    let users = args.connect.admin().await?.describe_scram_users(&[]).await?;
-    let rows = users.iter().flat_map(|(user, credentials)| credentials.iter().map(move |info| (user, info)));
+    let admin = args.connect.admin().await?;
+    let mut rows = Vec::new();
+    for (user, credentials) in admin.describe_scram_users(&[]).await? {
+        rows.extend(
+            credentials.iter().map(|info| (user.clone(), info.mechanism.name(), Some(info.iterations))),
+        );
+    }
+    rows.extend(admin.access_keys().await?.into_keys().map(|user| (user, "access key", None)));
+    rows.sort();
     if args.output.is_json() {
         let list = rows
-            .map(|(user, info)| json!({"user": user, "mechanism": info.mechanism.name(), "iterations": info.iterations}));
+            .iter()
+            .map(|(user, mechanism, iterations)| json!({"user": user, "mechanism": mechanism, "iterations": iterations}));
         return Ok(output::json(&list.collect())?);
     }
-    if users.is_empty() {
+    if rows.is_empty() {
         note!("no users");
         return Ok(());
     }
     let mut table = Table::new(&["USER", "MECHANISM", "ITERATIONS"]);
-    for (user, info) in rows {
-        table.row(vec![user.clone(), info.mechanism.to_string(), info.iterations.to_string()]);
+    for (user, mechanism, iterations) in rows {
+        table.row(vec![user, mechanism.to_owned(), output::or_dash(iterations)]);
     }
     Ok(table.print()?)
 }
@@ -171,7 +184,12 @@ async fn delete(args: DeleteArgs) -> anyhow::Result<()> {
     let admin = Admin::confirmed(args.connect.connect().await?).await?;
     for user in &args.users {
         let present = mechanisms_of(&admin, user).await?;
-        ensure!(!present.is_empty(), "no such user: {user}");
+        let has_key = args.mechanism.is_none() && admin.access_keys().await?.contains_key(user);
+        ensure!(has_key || !present.is_empty(), "no such user: {user}");
+        if has_key {
+            admin.set_access_key(user, None).await?;
+            note!("deleted the access key of user {user}");
+        }
         for mechanism in args.mechanism.map_or(present, |only| vec![only]) {
             apply(&admin, ScramChange::delete(user, mechanism)).await?;
             note!("deleted the {mechanism} credential of user {user}");

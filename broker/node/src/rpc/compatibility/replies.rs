@@ -97,6 +97,7 @@ fn settings() -> Replies {
         ("reply.update_features", Reply::UpdateFeatures(Err(("feature".into(), error())))),
         ("reply.alter_client_quotas", Reply::AlterClientQuotas(vec![Ok(()), Err(error())])),
         ("reply.alter_scram_credentials", Reply::AlterScramCredentials(results("alice".into(), ()))),
+        ("reply.set_access_key", Reply::SetAccessKey(Ok(()))),
         ("reply.create_acls", Reply::CreateAcls(vec![Ok(true), Err(error())])),
         ("reply.delete_acls", Reply::DeleteAcls(deleted)),
     ]

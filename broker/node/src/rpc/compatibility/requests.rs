@@ -7,6 +7,7 @@ use ottla_metadata::record::{Endpoint, FeatureRange, Preference};
 use ottla_metadata::{ConfigResource, ConfigResourceKind};
 use ottla_types::acl::{Acl, AclFilter, Operation, PatternFilter, PatternType, Permission, ResourceType};
 use ottla_types::scram::ScramCredential;
+use ottla_types::security::AccessSecret;
 use ottla_types::{BrokerEpoch, LeaderEpoch, PartitionEpoch, SingleReplicaPolicy, TopicPartition, Uuid};
 
 pub(super) fn samples() -> Vec<Sample> {
@@ -243,6 +244,10 @@ fn security() -> Requests {
         ("request.create_acls", Request::CreateAcls { acls: acls() }),
         ("request.delete_acls", Request::DeleteAcls { filters: vec![exact, matching, AclFilter::default()] }),
         ("request.alter_scram_credentials", Request::AlterScramCredentials(users)),
+        (
+            "request.set_access_key",
+            Request::SetAccessKey { user: "alice".into(), secret: Some(AccessSecret("s".into())) },
+        ),
         ("request.alter_client_quotas", Request::AlterClientQuotas { alterations, validate_only: true }),
     ]
 }

@@ -28,6 +28,8 @@ const MEDIUM_WAIT_MS: u64 = 50;
 const MAX_NEW_CLAIMS: usize = 4;
 /// A member that has lacked a permit counts as demand for this long.
 const DEMAND_MS: u64 = 300;
+/// The permits that all waiting SQS workers ask for, which is the most that one request takes.
+const LEASE_DEMAND: i64 = 10;
 
 /// The settings that apply to all partitions of a group together.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
@@ -118,6 +120,8 @@ pub struct Dispatcher {
     permits_until_ms: u64,
     /// The permits of the attempts in progress.
     reserved_permits: i64,
+    /// Until this time, an SQS worker counts as waiting for permits.
+    lease_wanted_until_ms: u64,
 }
 
 impl Dispatcher {
@@ -135,6 +139,7 @@ impl Dispatcher {
             permits: 0,
             permits_until_ms: 0,
             reserved_permits: 0,
+            lease_wanted_until_ms: 0,
         }
     }
 
@@ -311,12 +316,36 @@ impl Dispatcher {
         Some((permits - self.locks.load(SeqCst) - self.reserved_permits).max(0))
     }
 
+    /// The number of locks, to which the share-partitions add their leases.
+    #[must_use]
+    pub fn lock_counter(&self) -> Arc<AtomicI64> {
+        self.locks.clone()
+    }
+
+    /// Reserves permits for up to `wanted` leases, until [`Self::end_leasing`].
+    pub fn begin_leasing(&mut self, wanted: i64, now_ms: u64) -> i64 {
+        let permits = self.free_permits(now_ms).map_or(wanted, |free| free.min(wanted));
+        self.reserved_permits += permits;
+        permits
+    }
+
+    /// `is_lacking` says that a due job has found no permit.
+    pub fn end_leasing(&mut self, permits: i64, is_lacking: bool, now_ms: u64) {
+        self.reserved_permits -= permits;
+        self.peak_locks = self.peak_locks.max(self.locks.load(SeqCst));
+        if is_lacking {
+            self.lease_wanted_until_ms = now_ms + DEMAND_MS;
+        }
+    }
+
     pub fn demand(&mut self, now_ms: u64) -> Demand {
         let locks = self.locks.load(SeqCst);
         let waiting = self.workers.values().filter(|worker| now_ms < worker.wants_permit_until_ms).count();
         Demand {
             held: self.valid_permits(now_ms).max(locks + self.reserved_permits),
-            wanted: std::mem::take(&mut self.peak_locks).max(locks) + waiting as i64,
+            wanted: std::mem::take(&mut self.peak_locks).max(locks)
+                + waiting as i64
+                + LEASE_DEMAND * i64::from(now_ms < self.lease_wanted_until_ms),
         }
     }
 

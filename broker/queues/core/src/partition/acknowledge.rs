@@ -189,7 +189,7 @@ impl SharePartition {
     }
 
     /// Replaces what is known about the previous failure.
-    fn note_failure(
+    pub(super) fn note_failure(
         &mut self,
         offsets: &Range<Offset>,
         reason: Option<&str>,
@@ -228,7 +228,7 @@ impl SharePartition {
         }
     }
 
-    fn finish_succeeded(&mut self, offsets: Range<Offset>) {
+    pub(super) fn finish_succeeded(&mut self, offsets: Range<Offset>) {
         self.counters.accepted += len(&offsets);
         self.settle(offsets);
     }
@@ -293,7 +293,7 @@ impl SharePartition {
         self.retry(offsets, attempts, None, now);
     }
 
-    const fn is_at_limit(&self, attempts: Attempts) -> bool {
+    pub(super) const fn is_at_limit(&self, attempts: Attempts) -> bool {
         attempts.count >= self.config.delivery_limit && self.config.delivery_limit != UNLIMITED_DELIVERIES
     }
 

@@ -56,6 +56,11 @@ impl SharePartition {
         }
         self.admit_due(limits.max_records.clamp(1, self.config.max_locks) as usize, now.wall_ms);
         let filled = self.fill(&mut grant, holder, limits, &mut Metered::new(log), now);
+        self.end_attempt(&grant, filled, now);
+        grant
+    }
+
+    pub(super) fn end_attempt(&mut self, grant: &Grant, filled: Result<(), Wait>, now: Timestamps) {
         self.counters.delivered += grant.records;
         self.changed();
         if let Err(wait) = filled {
@@ -63,7 +68,6 @@ impl SharePartition {
             let due = self.next_due().filter(|_| has_no_record).map_or(TimestampMs::MAX, |(at, _)| at);
             self.idle_until = if wait == Wait::Pause { due.min(now.wall_ms + PAUSE_MS) } else { due };
         }
-        grant
     }
 
     /// Fails if nothing is left for other members either.
@@ -142,7 +146,7 @@ impl SharePartition {
     }
 
     /// Bounds the memory. Acknowledgements can split the ranges further, so at last only the oldest record is retried.
-    fn must_hold_back(&self, offset: Offset) -> bool {
+    pub(super) fn must_hold_back(&self, offset: Offset) -> bool {
         let is_fragmented = self.ranges() >= self.max_split_ranges()
             && self.delayed.first_offset().is_some_and(|first| first < offset);
         is_fragmented || offset >= self.delivered_end && self.is_full()

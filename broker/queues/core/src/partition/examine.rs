@@ -28,8 +28,9 @@ impl SharePartition {
     }
 
     /// Whether the records that were never delivered have to wait until others have finished.
-    pub(super) fn is_full(&self) -> bool {
-        let will_shrink = self.acquired.records() + self.delayed.records() + self.archiving.records() > 0;
+    #[must_use]
+    pub fn is_full(&self) -> bool {
+        let will_shrink = self.running_records() + self.delayed.records() + self.archiving.records() > 0;
         !self.has_room() && (will_shrink || self.available.records() == 0)
     }
 

@@ -1,4 +1,5 @@
-//! The order per key: of the unfinished records of a key, only the first may be delivered.
+//! The order per key: of the unfinished records of a key, only the first may be delivered. A lease can take its
+//! followers along.
 //!
 //! Nothing is stored. A leader reads the keys from the log, from the first unfinished record up to a limit. Two keys
 //! with the same hash wait for each other, which keeps the order of both.
@@ -44,6 +45,14 @@ impl Keys {
         let lowest =
             || self.starts_by_key.range((key, 0)..=(key, Offset::MAX)).next().map(|(_, start)| *start);
         self.running.get(&key).copied().or_else(lowest)
+    }
+
+    /// The next unfinished record with the same key, unless a returned job of that key waits for its turn.
+    pub fn follower_of(&self, offset: Offset) -> Option<Offset> {
+        let (run, key) = self.overlapping(&(offset..offset + 1)).pop()?;
+        let next_run = || self.starts_by_key.range((key, run.end)..=(key, Offset::MAX)).next();
+        let next = if offset + 1 < run.end { offset + 1 } else { next_run()?.1 };
+        (!self.running.contains_key(&key)).then_some(next)
     }
 
     /// Whether any of these records holds back its key, or may do so.
@@ -106,8 +115,9 @@ impl SharePartition {
 
     /// Puts returned jobs in front of their keys, unless a job of the key is running. That one keeps its turn.
     pub(super) fn insert_keys(&mut self, jobs: &[ReturnedJob]) {
+        let running = Vec::from_iter(self.running().take_while(|_| self.keys.is_some()));
         let Some(keys) = &mut self.keys else { return };
-        for (locked, _) in self.acquired.within(ALL) {
+        for locked in running {
             for (run, key) in keys.overlapping(&locked) {
                 keys.running.insert(key, run.start.max(locked.start));
             }
@@ -186,7 +196,7 @@ impl SharePartition {
             |set: &RangeSet<Offset>| set.overlapping(&rest).next().map(|own| own.start.max(offset));
         let firsts = [
             self.available.first_from(offset),
-            self.acquired.first_from(offset),
+            self.first_running_from(offset),
             self.delayed.first_from(offset),
             first_in(&keys.unwritten),
             first_in(&keys.unconfirmed),

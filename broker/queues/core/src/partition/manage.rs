@@ -12,6 +12,7 @@ use std::ops::Range;
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 enum Place {
     Locked,
+    Leased(Attempts, TimestampMs),
     /// The time is 0 for a job that is available or behind its key.
     Waiting(Attempts, TimestampMs),
     Scheduled(TimestampMs),
@@ -21,7 +22,7 @@ enum Place {
 impl Place {
     const fn state(self, now: TimestampMs) -> JobState {
         match self {
-            Self::Locked => JobState::Running,
+            Self::Locked | Self::Leased(..) => JobState::Running,
             Self::Waiting(_, at) | Self::Scheduled(at) | Self::Unexamined(at) if at > now => {
                 JobState::Delayed
             }
@@ -72,7 +73,12 @@ impl SharePartition {
     /// arrives late would drop the jobs that were produced since its client had given up.
     fn purge(&mut self, scan: &mut Scan, now: TimestampMs) {
         let end = scan.page.rest.end;
-        let unfinished = |this: &Self| this.counts(now).available + this.counts(now).delayed;
+        let ends_leases = scan.request.ends_leases;
+        let unfinished = |this: &Self| {
+            this.counts(now).available
+                + this.counts(now).delayed
+                + this.leased.records() * i64::from(ends_leases)
+        };
         let before = unfinished(self);
         scan.page.rest.start = end;
         if scan.request.is_dry_run {
@@ -85,6 +91,9 @@ impl SharePartition {
             for (offsets, _) in self.take_waiting(others) {
                 self.settle(offsets);
             }
+        }
+        for (offsets, _) in self.leased.take(0..end, |_| ends_leases) {
+            self.settle(offsets);
         }
         self.schedule.drop_before(end);
         if self.end_offset < end {
@@ -103,7 +112,7 @@ impl SharePartition {
         let waiting =
             [self.available.first_from(from), self.behind_key.first_from(from)].into_iter().flatten().min();
         let firsts = match state {
-            JobState::Running => [self.acquired.first_from(from), None, None, None],
+            JobState::Running => [self.first_running_from(from), None, None, None],
             JobState::Due => {
                 [waiting, scheduled.filter(|_| !self.schedule.is_all_waiting(now)), unexamined, None]
             }
@@ -134,6 +143,8 @@ impl SharePartition {
             Some(Place::Waiting(*attempts, 0))
         } else if let Some((_, &(attempts, at))) = self.delayed.within(offsets.clone()).next() {
             Some(Place::Waiting(attempts, at))
+        } else if let Some((_, &(attempts, until))) = self.leased.within(offsets.clone()).next() {
+            Some(Place::Leased(attempts, until))
         } else if self.acquired.within(offsets).next().is_some() {
             Some(Place::Locked)
         } else {
@@ -222,6 +233,12 @@ impl SharePartition {
             job.next_at = Some(now.wall_ms + lock.deadline_ms.saturating_sub(now.now_ms) as i64);
             job.worker = Some(lock.holder.member.to_string());
         }
+        if let Place::Leased(own, until) = place {
+            attempts = Attempts { count: own.count - 1, ..own };
+            job.attempts = own.count;
+            job.next_at = Some(until);
+            job.worker = Some("SQS".to_owned());
+        }
         let reason = self.notes.at(offset).and_then(|note| note.reason.as_deref());
         job.error = reason.map(str::to_owned).or_else(|| match attempts {
             Attempts { count: 0, interruptions: 0 } => None,
@@ -230,6 +247,12 @@ impl SharePartition {
                 "A crash, a close or an expired lock has ended {interruptions} of its deliveries."
             )),
         });
+    }
+
+    /// Makes a record available if it waits in the schedule.
+    pub(super) fn unschedule(&mut self, record: &RecordInfo) -> Result<(), Wait> {
+        let Some(at) = self.scheduled_at(record) else { return Ok(()) };
+        self.change(record, Place::Scheduled(at), Verb::Retry).map_err(|_| Wait::Pause)
     }
 
     fn change(&mut self, record: &RecordInfo, place: Place, verb: Verb) -> Result<(), Stop> {

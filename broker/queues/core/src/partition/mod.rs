@@ -5,16 +5,17 @@
 //! until it succeeds, and only then confirms the acknowledgements in it.
 //!
 //! Invariants:
-//! - An offset below `end_offset` is available, behind its key, delayed, acquired, archiving, scheduled or finished,
-//!   and only one of these. A finished one stays so, unless it [`returns`]. The first three are *waiting*.
+//! - An offset below `end_offset` is available, behind its key, delayed, acquired, leased, archiving, scheduled or
+//!   finished, and only one of these. A finished one stays so, unless it [`returns`]. The first three are *waiting*.
 //! - A job is finished only by an acknowledgement, by an administrator, or together with counting it as dead.
-//! - The stored state differs only in `dirty`, in the locks and in the start offset.
+//! - The stored state differs only in `dirty`, in `new_leases`, in the locks and in the start offset.
 
 mod acknowledge;
 mod acquire;
 mod census;
 mod examine;
 mod keys;
+mod leases;
 mod locks;
 mod manage;
 mod notes;
@@ -28,6 +29,7 @@ mod survey;
 
 pub use acknowledge::{Acknowledgement, OVERDUE_MS, SessionEnd};
 pub use acquire::Limits;
+pub use leases::{LeaseAction, LeaseLimits, LeaseOutcome};
 pub(crate) use notes::{Notes, reason_of};
 pub use survey::SurveyStep;
 
@@ -114,6 +116,11 @@ pub struct SharePartition {
     behind_key: Ranges<Attempts>,
     delayed: Retries,
     acquired: Locks,
+    /// The attempts include the running delivery, and the time is the end of its lease.
+    leased: Retries,
+    /// The leases that no write has carried yet, and the monotonic time at which they need one of their own.
+    new_leases: RangeSet<Offset>,
+    store_leases_ms: u64,
     /// The expired locks of waiting records that nobody has taken since, and of records that have succeeded.
     overdue: Locks,
     /// The values have the number of deliveries.
@@ -181,10 +188,16 @@ impl SharePartition {
     /// Whether a fetch would probably get a record. Unlike [`Self::may_have_records`], this needs no failed fetch.
     #[must_use]
     pub fn has_backlog(&self, now: Timestamps) -> bool {
+        self.may_have_records(now) && self.has_due(now)
+    }
+
+    /// Like [`Self::has_backlog`], even if the records cannot be delivered at this moment.
+    #[must_use]
+    pub fn has_due(&self, now: Timestamps) -> bool {
         let has_unread = self.deliverable_end() < self.visible_end && self.has_room_for_keys();
         let has_due = self.next_due().is_some_and(|(at, _)| at <= now.wall_ms);
         let has_records = self.next_offset() < self.deliverable_end() || has_unread || has_due;
-        has_records && !self.config.is_paused && self.may_have_records(now)
+        has_records && !self.config.is_paused
     }
 
     /// False if [`Self::acquire`] would find nothing for any member.
@@ -202,17 +215,25 @@ impl SharePartition {
     /// The monotonic time at which [`Self::handle_timeout`] is due, or records become so.
     #[must_use]
     pub fn poll_timeout(&self, now: Timestamps) -> u64 {
-        let at = if self.may_have_records(now) {
-            self.delayed.next_at()
-        } else {
-            self.delayed.next_at().min(self.idle_until)
-        };
-        self.next_expiry_ms.min(now.now_ms.saturating_add_signed(at.saturating_sub(now.wall_ms)))
+        let mut at = self.delayed.next_at().min(self.leased.next_at());
+        if !self.may_have_records(now) {
+            at = at.min(self.idle_until);
+        }
+        self.next_expiry_ms
+            .min(self.store_leases_ms)
+            .min(now.now_ms.saturating_add_signed(at.saturating_sub(now.wall_ms)))
     }
 
     pub fn handle_timeout(&mut self, now: Timestamps) {
         if now.now_ms >= self.next_expiry_ms {
             self.expire_locks(now);
+            self.changed();
+        }
+        if now.now_ms >= self.store_leases_ms {
+            self.store_leases();
+        }
+        if now.wall_ms >= self.leased.next_at() {
+            self.expire_leases(now.wall_ms);
             self.changed();
         }
         if now.wall_ms >= self.delayed.next_at() {
@@ -288,7 +309,21 @@ impl SharePartition {
     /// True while records await their acknowledgements or their dead letters.
     #[must_use]
     pub fn has_pending(&self) -> bool {
-        self.acquired.records() + self.overdue.records() > 0 || self.has_dead_letters()
+        self.running_records() + self.overdue.records() > 0 || self.has_dead_letters()
+    }
+
+    fn running_records(&self) -> i64 {
+        self.acquired.records() + self.leased.records()
+    }
+
+    /// The locked and the leased records.
+    fn running(&self) -> impl Iterator<Item = Range<Offset>> {
+        let locked = self.acquired.within(ALL).map(|(offsets, _)| offsets);
+        locked.chain(self.leased.within(ALL).map(|(offsets, _)| offsets))
+    }
+
+    fn first_running_from(&self, offset: Offset) -> Option<Offset> {
+        self.acquired.first_from(offset).into_iter().chain(self.leased.first_from(offset)).min()
     }
 
     fn waiting_records(&self) -> i64 {
@@ -380,7 +415,8 @@ impl SharePartition {
 
     /// The limit on keys bounds the ranges behind them, which are therefore left out.
     fn ranges(&self) -> usize {
-        self.available.ranges() + self.acquired.ranges() + self.delayed.ranges() + self.archiving.ranges()
+        let running = self.acquired.ranges() + self.leased.ranges();
+        self.available.ranges() + running + self.delayed.ranges() + self.archiving.ranges()
     }
 
     /// Ends every event, after which an acquisition may succeed again.
@@ -397,8 +433,10 @@ impl SharePartition {
     fn update_charge(&mut self) {
         let ranges = self.ranges() + self.behind_key.ranges() + self.overdue.ranges() + self.dirty.len();
         let key_bytes = self.keys.as_ref().map_or(0, Keys::memory_bytes);
-        let time_bytes =
-            self.schedule.memory_bytes() + self.delayed.memory_bytes() + self.census.memory_bytes();
+        let time_bytes = self.schedule.memory_bytes()
+            + self.delayed.memory_bytes()
+            + self.leased.memory_bytes()
+            + self.census.memory_bytes();
         self.charge.set(ranges * RANGE_BYTES + key_bytes + time_bytes + self.notes.memory_bytes());
     }
 
@@ -414,7 +452,7 @@ impl SharePartition {
             self.overdue.within(ALL).all(|(offsets, _)| self.acquired.within(offsets).next().is_none()),
             "a record has two owners"
         );
-        let counted = self.waiting_records() + self.acquired.records() + self.archiving.records();
+        let counted = self.waiting_records() + self.running_records() + self.archiving.records();
         assert_eq!(
             counted,
             tracked.iter().map(|(offsets, _)| len(offsets)).sum::<i64>(),
@@ -427,6 +465,10 @@ impl SharePartition {
         assert!(
             self.delayed.within(ALL).all(|(_, (_, at))| *at >= self.delayed.next_at()),
             "a retry has no timer"
+        );
+        assert!(
+            self.leased.within(ALL).all(|(_, (_, until))| *until >= self.leased.next_at()),
+            "a lease has no timer"
         );
         for (returned, _) in self.notes.returned(ALL) {
             let unfinished: i64 =

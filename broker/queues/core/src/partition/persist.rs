@@ -29,6 +29,9 @@ impl SharePartition {
             origin: state.origin.unwrap_or(Origin { start_offset: UNRESOLVED, log_end_offset: 0 }),
             behind_key: Ranges::new(),
             acquired: Locks::new(),
+            leased: Retries::new(),
+            new_leases: RangeSet::new(),
+            store_leases_ms: u64::MAX,
             overdue: Locks::new(),
             removed: state.removed.clone(),
             keys: None,
@@ -76,6 +79,10 @@ impl SharePartition {
                     self.delivered_end = offsets.end;
                     self.delayed.insert(offsets, (Attempts { count, interruptions }, at_ms));
                 }
+                RecordState::Leased { count, until_ms } => {
+                    self.delivered_end = offsets.end;
+                    self.leased.insert(offsets, (Attempts { count, interruptions: 0 }, until_ms));
+                }
                 RecordState::Archiving { count, cause } => self.archiving.insert(offsets, (count, cause)),
                 RecordState::Finished => {}
             }
@@ -109,7 +116,7 @@ impl SharePartition {
         let end = scheduled.unwrap_or(self.end_offset);
         let mut from = self.floor;
         loop {
-            let acquired = self.acquired.first_from(from);
+            let acquired = self.first_running_from(from);
             fail_point!("advance-share-start-over-locks", let acquired = None);
             let firsts = [
                 self.available.first_from(from),
@@ -133,6 +140,7 @@ impl SharePartition {
 
     /// Merges all changes since the last call.
     pub fn take_update(&mut self, leader_epoch: LeaderEpoch) -> Update {
+        self.store_leases();
         let (start_offset, mut ranges) = (self.start_offset(), Vec::new());
         for dirty in std::mem::take(&mut self.dirty) {
             let mut next = dirty.start.max(start_offset);
@@ -195,6 +203,9 @@ impl SharePartition {
                 .within(offsets.clone())
                 .map(|(own, (attempts, at))| (own, available(*attempts, *at))),
         );
+        all.extend(self.leased.within(offsets.clone()).map(|(own, &(attempts, until_ms))| {
+            (own, RecordState::Leased { count: attempts.count, until_ms })
+        }));
         all.extend(
             self.archiving
                 .within(offsets)

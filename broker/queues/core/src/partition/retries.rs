@@ -1,4 +1,4 @@
-//! The records that wait for a retry, with an index of their times.
+//! The records that wait for a retry or for the end of their lease, with an index of their times.
 
 use super::Attempts;
 use super::ranges::{ALL, Ranges};

@@ -3,7 +3,7 @@
 //! A survey examines the backlog while that takes little memory, and leaves the rest to the [`Census`].
 
 use super::census::{Census, Span};
-use super::ranges::{ALL, len};
+use super::ranges::len;
 use super::{STEP_BYTES, SharePartition, Wait};
 use crate::log::Metered;
 use crate::{Log, Lookup};
@@ -85,7 +85,7 @@ impl SharePartition {
     pub(super) fn doubt_records(&mut self) {
         self.recount();
         self.survey.sweep_after(0);
-        self.survey.unswept = self.acquired.within(ALL).map(|(offsets, _)| offsets).collect();
+        self.survey.unswept = self.running().collect();
     }
 
     /// A sweep skips the locked and the scheduled records. This reports that some of them are waiting now.
@@ -255,7 +255,7 @@ impl SharePartition {
         let (ready, delayed) = self.untracked(now);
         RecordCounts {
             available: self.available.records() + self.behind_key.records() + ready,
-            in_flight: self.acquired.records(),
+            in_flight: self.running_records(),
             delayed: self.delayed.records() + delayed,
             archiving: self.archiving.records() + self.removed.iter().map(|range| range.jobs).sum::<i64>(),
             dead: self.dead,
@@ -288,7 +288,7 @@ impl SharePartition {
     pub fn obstacle(&self) -> Option<String> {
         let has_unread = self.deliverable_end() < self.visible_end;
         let has_new = has_unread || self.available.first_from(self.delivered_end).is_some();
-        let is_idle = self.acquired.records() == 0 && self.next_offset() >= self.deliverable_end();
+        let is_idle = self.running_records() == 0 && self.next_offset() >= self.deliverable_end();
         let awaits_time = self.delayed.records() > 0 || !self.schedule.is_empty();
         if has_new && self.is_full() {
             let waiting = if self.archiving.ranges() > self.delayed.ranges() {

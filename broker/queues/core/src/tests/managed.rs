@@ -120,6 +120,7 @@ impl Queue {
             limit: if verb == Verb::List { 11 } else { u64::MAX },
             is_dry_run: false,
             previewed_at: None,
+            ends_leases: false,
         };
         let mut scan = Scan::new(request).unwrap();
         self.world.follow_log();

@@ -15,6 +15,7 @@ pub struct Banner<'a> {
     pub http: Option<SocketAddr>,
     /// The URL of the console, if it is enabled.
     pub console: Option<&'a str>,
+    pub sqs: Option<&'a str>,
 }
 
 /// Renders the text to print once the broker is serving.
@@ -33,6 +34,9 @@ pub fn banner(banner: &Banner<'_>) -> String {
     }
     if let Some(endpoint) = config.controller_listener.as_ref().and_then(|it| it.advertised.as_ref()) {
         row("quorum", &endpoint.address());
+    }
+    if let Some(url) = banner.sqs {
+        row("sqs", url);
     }
     if let Some(url) = banner.console {
         row("console", url);

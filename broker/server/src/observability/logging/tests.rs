@@ -93,6 +93,7 @@ fn the_banner_shows_addresses_and_an_example() {
         cluster_id: "abcDEF",
         http,
         console: Some("http://127.0.0.1:9480"),
+        sqs: None,
     });
     for expected in [
         "clients     127.0.0.1:9092\n",

@@ -36,7 +36,7 @@ impl Stored {
             None => record.offset < self.start_offset,
             Some(RecordState::Finished) => !self.is_scheduled(record),
             Some(RecordState::Archiving { .. }) => true,
-            Some(RecordState::Available { .. }) => false,
+            Some(RecordState::Available { .. } | RecordState::Leased { .. }) => false,
         }
     }
 
@@ -67,6 +67,7 @@ impl Stored {
             None => offset < self.start_offset,
             Some(RecordState::Finished) => true,
             Some(RecordState::Archiving { .. }) => verdict != Verdict::Accept,
+            Some(RecordState::Leased { count, .. }) => verdict == Verdict::Release && *count > delivery_count,
             Some(RecordState::Available { count, interruptions, .. }) => {
                 let may_be_forgiven = is_closing && *interruptions > 0;
                 verdict == Verdict::Release && *count >= delivery_count - i16::from(may_be_forgiven)

@@ -44,6 +44,32 @@ pub const ROWS: &[Setting] = &[
         .applied("Delay before the first redelivery. It doubles with each further one."),
     row("ottla.share.topics", Kind::List, "", ANY, Medium, ClusterWide)
         .applied("Topics to which a share group subscribes even without members."),
+    row("ottla.sqs.content.deduplication.enable", Kind::Boolean, "false", ANY, Medium, ClusterWide)
+        .applied("The SQS attribute ContentBasedDeduplication."),
+    row("ottla.sqs.created.seconds", Kind::Long, "0", at_least(0), Medium, ClusterWide)
+        .applied("When CreateQueue made the queue and its topic. DeleteQueue deletes the topic only if this is set."),
+    row("ottla.sqs.dead.letter.queue", Kind::String, "", ANY, Medium, ClusterWide)
+        .applied("The queue of an SQS redrive policy, which reads the dead-letter topic."),
+    row("ottla.sqs.deduplication.scope", Kind::String, "queue", Valid::OneOf(&["queue", "messageGroup"]), Medium, ClusterWide)
+        .applied("The SQS attribute DeduplicationScope."),
+    row("ottla.sqs.delay.seconds", Kind::Int, "0", between(0, 900), Medium, ClusterWide)
+        .applied("The SQS attribute DelaySeconds."),
+    row("ottla.sqs.max.message.bytes", Kind::Int, "1048576", between(1024, 1_048_576), Medium, ClusterWide)
+        .applied("The SQS attribute MaximumMessageSize."),
+    row("ottla.sqs.modified.seconds", Kind::Long, "0", at_least(0), Medium, ClusterWide)
+        .applied("When an SQS request last set the queue's attributes."),
+    row("ottla.sqs.move.cancelled", Kind::String, "", ANY, Medium, ClusterWide)
+        .applied("The last SQS message move task that was cancelled."),
+    row("ottla.sqs.move.task", Kind::String, "", ANY, Medium, ClusterWide)
+        .applied("The progress of the last SQS message move task, which its broker writes."),
+    row("ottla.sqs.receive.wait.seconds", Kind::Int, "0", between(0, 20), Medium, ClusterWide)
+        .applied("The SQS attribute ReceiveMessageWaitTimeSeconds."),
+    row("ottla.sqs.tags", Kind::String, "", ANY, Medium, ClusterWide)
+        .applied("The queue's SQS tags, in the form team=shop&stage=test."),
+    row("ottla.sqs.throughput.limit", Kind::String, "perQueue", Valid::OneOf(&["perQueue", "perMessageGroupId"]), Medium, ClusterWide)
+        .applied("The SQS attribute FifoThroughputLimit, which limits nothing."),
+    row("ottla.sqs.visibility.timeout.seconds", Kind::Int, "-1", between(-1, 43_200), Medium, ClusterWide)
+        .applied("The SQS attribute VisibilityTimeout; -1 uses share.record.lock.duration.ms."),
     row("share.assignment.interval.ms", Kind::Int, "1000", at_least(0), Medium, ClusterWide)
         .applied("Minimum interval between assignment computations for a share group."),
     row("share.auto.offset.reset", Kind::String, "latest", ANY, Medium, ClusterWide)

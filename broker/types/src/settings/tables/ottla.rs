@@ -174,6 +174,8 @@ pub const ROWS: &[Setting] = &[
     .applied(
         "Whether brokers that are all stopping skip their restart permits; auto means except on Kubernetes.",
     ),
+    row("ottla.sqs.listener", Kind::String, "", ANY, Medium, ReadOnly)
+        .applied("Address of the SQS API. It uses HTTPS if any listener uses TLS, unless it begins with http:// or https://."),
     row("ottla.tier.allow.http", Kind::Boolean, "false", ANY, Medium, ReadOnly)
         .applied("Whether the bucket may be reached without TLS."),
     row("ottla.tier.backup.interval.ms", Kind::Long, "60000", between(100, 86_400_000), Medium, ReadOnly)

@@ -30,9 +30,9 @@ pub async fn take(context: &Context, with_mirror_credentials: bool) -> AdminResp
             "no active controller has confirmed the metadata".to_owned(),
         );
     }
-    let mut image = metadata.image();
+    let mut image = metadata.image().without_access_keys();
     if !with_mirror_credentials {
-        image = image.without_mirror_secrets(ottla_client::mirror::holds_secret).into();
+        image = image.without_mirror_secrets(ottla_client::mirror::holds_secret);
     }
     tracing::info!(principal = %context.connection.principal(), offset = image.offset(), "sending a metadata backup");
     let extent = if with_mirror_credentials { ", with the credentials of mirrors" } else { "" };

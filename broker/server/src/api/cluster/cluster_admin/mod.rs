@@ -25,6 +25,7 @@ use ottla_node::process::blocking;
 use ottla_protocol::cluster_admin::{
     self as wire, AdminRequest, AdminResponse, PermitDecision, PermitRequest, Reason, ReasonKind, Reasons,
 };
+use ottla_security::access_key::fingerprint;
 use ottla_types::acl::{Operation, Resource};
 use ottla_types::mirror::MirrorRequest;
 use ottla_types::move_plan::NewMovePlan;
@@ -102,6 +103,7 @@ fn authorize(context: &Context, request: AdminRequest) -> Result<AdminRequest, (
         | AdminRequest::Mirror(MirrorRequest::Describe { .. })
         | AdminRequest::DescribeBroker {}
         | AdminRequest::DescribeLimits {}
+        | AdminRequest::DescribeAccessKeys {}
         | AdminRequest::DescribeCluster {}
         | AdminRequest::DescribeTolerance {}
         | AdminRequest::DescribeTopicRules {}
@@ -112,6 +114,7 @@ fn authorize(context: &Context, request: AdminRequest) -> Result<AdminRequest, (
         | AdminRequest::PermitAll { .. }
         | AdminRequest::ReleasePermit { .. }
         | AdminRequest::Disconnect { .. }
+        | AdminRequest::SetAccessKey { .. }
         | AdminRequest::Cordon { .. }
         | AdminRequest::DeclareManaged { .. }
         | AdminRequest::SubmitMovePlan(_)
@@ -169,6 +172,15 @@ async fn execute(context: &Context, request: AdminRequest) -> AdminResponse {
             return backup::take(context, with_mirror_credentials).await;
         }
         AdminRequest::Disconnect { principal } => return disconnect::close(context, &principal).await,
+        AdminRequest::DescribeAccessKeys {} => {
+            let image = context.image();
+            let keys =
+                image.access_keys().iter().map(|(user, secret)| (user.to_string(), fingerprint(secret)));
+            return AdminResponse::AccessKeys { users: keys.collect() };
+        }
+        AdminRequest::SetAccessKey { ref user, ref secret } => {
+            Request::SetAccessKey { user: user.clone(), secret: secret.clone() }
+        }
         AdminRequest::DescribeMovePlans {} => {
             return move_plans::forward(context, Request::DescribeMovePlans).await;
         }
@@ -246,9 +258,13 @@ async fn submit(context: &Context, request: AdminRequest, command: Request) -> A
             AdminResponse::Permit(permit_decision(context, reply, &request))
         }
         (Reply::PermitAll, _) => AdminResponse::Done {},
-        (Reply::ReleasePermit(result) | Reply::CordonBroker(result) | Reply::UnregisterBroker(result), _) => {
-            result.map_or_else(refused, |()| AdminResponse::Done {})
-        }
+        (
+            Reply::ReleasePermit(result)
+            | Reply::CordonBroker(result)
+            | Reply::UnregisterBroker(result)
+            | Reply::SetAccessKey(result),
+            _,
+        ) => result.map_or_else(refused, |()| AdminResponse::Done {}),
         _ => failed(ErrorCode::UnknownServerError, "unexpected response from the controller".to_owned()),
     }
 }
