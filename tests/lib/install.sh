@@ -70,6 +70,13 @@ install_testcontainers_jars() {
   install_jars "$pom" "$libs" && export OTTLA_TEST_CONTAINERS_LIBS=$libs
 }
 
+# Another server of the SQS API; sets OTTLA_TEST_ELASTICMQ to the directory of its jars.
+install_elasticmq() {
+  local libs pom=$ROOT/tests/clients/sqs/elasticmq/pom.xml
+  libs=$CACHE/tools/elasticmq-$(sha256sum "$pom" | cut -c1-16)
+  exclusively elasticmq install_jars "$pom" "$libs" && export OTTLA_TEST_ELASTICMQ=$libs
+}
+
 # The dependencies in a package.json; sets NODE_PATH.
 install_node_packages() { # manifest
   local folder manifest=$ROOT/$1
