@@ -12,6 +12,8 @@
     {{- end -}}
   {{- else if and (kindIs "map" $.resource.spec.console) (hasPrefix "ottla.console." $key) -}}
     {{- fail (printf "%s: spec.config[%s]: the operator derives this from spec.console" $subject $key) -}}
+  {{- else if and (kindIs "map" $.resource.spec.sqs) (eq "ottla.sqs.listener" $key) -}}
+    {{- fail (printf "%s: spec.config[%s]: the operator derives this from spec.sqs" $subject $key) -}}
   {{- else if not (or (has $key (get $.configKeys $.resource.kind)) (hasPrefix "ottla." $key)) -}}
     {{- fail (printf "%s: spec.config[%s]: there is no such setting" $subject $key) -}}
   {{- end -}}

@@ -13,6 +13,7 @@ mod groups;
 mod marks;
 mod mirrors;
 mod secrets;
+mod sqs;
 mod strimzi;
 mod termination;
 mod users;

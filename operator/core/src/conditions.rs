@@ -7,7 +7,8 @@ use k8s_openapi::jiff::{SignedDuration, Timestamp};
 pub(crate) const MESSAGE_CHARS: usize = 1000;
 
 /// The reasons that another object of the same commit may resolve, and that otherwise need a person.
-const OBSTACLES: [&str; 12] = [
+const OBSTACLES: [&str; 13] = [
+    "AccessKeyUnavailable",
     "AuthorizationDisabled",
     "Blocked",
     "CertificateUnavailable",

@@ -39,6 +39,10 @@ impl ClusterConfig {
     /// With `has_shared_readers`, `server.properties` remains unchanged for the pods that still read it.
     pub fn add_listeners(&mut self, cluster: &Cluster, listeners: &Listeners, has_shared_readers: bool) {
         if listeners::is_plaintext_only(cluster, listeners.inter_broker) {
+            let settings = listeners::web::settings(cluster);
+            for file in [&mut self.restart, &mut self.file].into_iter().chain(self.files.values_mut()) {
+                file.extend(settings.clone());
+            }
             return;
         }
         if !has_shared_readers {

@@ -7,11 +7,12 @@
 //! | Service, headless | `prod-brokers` | a stable name for each broker: `prod-0.prod-brokers.<namespace>.svc` |
 //! | Service | `prod-bootstrap` | the bootstrap address of clients |
 //! | Service | `prod-console` | the web console, with `spec.console` |
+//! | Service | `prod-sqs` | the SQS API, with `spec.sqs` |
 //! | PersistentVolumeClaim | `data-prod-0` ... | a broker's records |
 //! | ConfigMap | `prod-config` | `server.properties` |
 //! | PodDisruptionBudget | `prod`, `prod-controllers` | at most one unavailable broker, and one dedicated controller |
 //! | ServiceAccount | `prod-broker` | an identity without permissions |
-//! | NetworkPolicy | `prod` | ingress to the listeners, the console and the HTTP port only |
+//! | NetworkPolicy | `prod` | ingress to the listeners, the console, the SQS API and the HTTP port only |
 //! | Service, Ingress, TLSRoute, Route | `prod-<listener>-bootstrap`, `prod-<listener>-0` ... | access from outside |
 //! | Secret | `prod-cluster-ca`, `prod-clients-ca` | the certificate authorities |
 //! | Secret | `prod-broker-tls` | the brokers' certificate and the CAs that they trust |
@@ -30,10 +31,8 @@ pub const HTTP_PORT: i32 = 9644;
 pub const HTTP_PORT_NAME: &str = "http";
 /// The port of the web console.
 pub const CONSOLE_PORT: i32 = 9480;
-/// Name of [`CONSOLE_PORT`] in pods and services. Proxies read the protocol from the prefix.
-pub const CONSOLE_PORT_NAME: &str = "https-console";
-/// The listener name under which brokers read the console's TLS settings.
-pub const CONSOLE_LISTENER: &str = "console";
+/// The port of the SQS API.
+pub const SQS_PORT: i32 = 9324;
 /// The operator's name as field manager, as Event reporter, and in `app.kubernetes.io/managed-by`.
 pub const MANAGER: &str = "ottla-operator";
 /// The label on all objects of a cluster, whose value is the cluster's name.
@@ -137,9 +136,10 @@ pub fn bootstrap(cluster: &str) -> String {
     format!("{cluster}-bootstrap")
 }
 
+/// The Service of the [`crate::cluster::WebPort`] with this name.
 #[must_use]
-pub fn console(cluster: &str) -> String {
-    format!("{cluster}-console")
+pub fn web_service(cluster: &str, port: &str) -> String {
+    format!("{cluster}-{port}")
 }
 
 /// The DNS name of a Service, which pods resolve in any cluster domain.

@@ -4408,6 +4408,81 @@ spec:
                     nullable: true
                     type: string
                 type: object
+              sqs:
+                description: Serves the queues through the SQS API at the Service `NAME-sqs`, on port 9324. On a cluster with logins, Users get access keys. A change of `tls` causes a rolling restart, as does adding or removing this field.
+                nullable: true
+                properties:
+                  networkPolicyPeers:
+                    description: The sources from which the NetworkPolicy allows connections. An empty list allows any source. The default is any source if the Cluster has `authorization` or a listener with a login, and otherwise its own namespace.
+                    items:
+                      description: NetworkPolicyPeer describes a peer to allow traffic to/from. Only certain combinations of fields are allowed
+                      properties:
+                        ipBlock:
+                          properties:
+                            cidr:
+                              type: string
+                            except:
+                              items:
+                                type: string
+                              type: array
+                          required:
+                          - cidr
+                          type: object
+                        namespaceSelector:
+                          properties:
+                            matchExpressions:
+                              items:
+                                properties:
+                                  key:
+                                    type: string
+                                  operator:
+                                    type: string
+                                  values:
+                                    items:
+                                      type: string
+                                    type: array
+                                required:
+                                - key
+                                - operator
+                                type: object
+                              type: array
+                            matchLabels:
+                              additionalProperties:
+                                type: string
+                              type: object
+                          type: object
+                        podSelector:
+                          properties:
+                            matchExpressions:
+                              items:
+                                properties:
+                                  key:
+                                    type: string
+                                  operator:
+                                    type: string
+                                  values:
+                                    items:
+                                      type: string
+                                    type: array
+                                required:
+                                - key
+                                - operator
+                                type: object
+                              type: array
+                            matchLabels:
+                              additionalProperties:
+                                type: string
+                              type: object
+                          type: object
+                      type: object
+                    maxItems: 100
+                    nullable: true
+                    type: array
+                  tls:
+                    description: Whether the API uses HTTPS. By default, it does if any listener has TLS.
+                    nullable: true
+                    type: boolean
+                type: object
               storage:
                 default:
                   ephemeral: false

@@ -117,7 +117,7 @@ spec:
                 maxItems: 200
                 type: array
               adoptionPolicy:
-                description: Policy for a password that the principal already has. `Refuse`, the default, changes nothing and reports the reason `Exists`. `Adopt` replaces it, for all SCRAM mechanisms.
+                description: Policy for a password that the principal already has. `Refuse`, the default, changes nothing and reports the reason `Exists`. `Adopt` replaces it, for all SCRAM mechanisms. An access key is also replaced only with `Adopt`.
                 enum:
                 - Adopt
                 - Refuse
@@ -382,7 +382,7 @@ spec:
                       type: object
                     type: array
                   credentials:
-                    description: The SCRAM mechanisms that have a credential.
+                    description: The SCRAM mechanisms that have a credential, and `ACCESS-KEY` for the key of the SQS API.
                     items:
                       type: string
                     type: array

@@ -1,14 +1,16 @@
 //! Describes and alters the credentials, ACLs and quotas of many users with a few admin requests.
 
 use super::Refusals;
-use ottla_client::{Admin, ApiError, ClientError, QuotaChange, ScramChange};
+use crate::dependents::concurrently;
+use ottla_client::{Admin, ClientError, QuotaChange, ScramChange};
 use ottla_operator_core::users::{AccessChanges, AccessView};
 use ottla_types::ErrorCode;
 use ottla_types::acl::{Acl, AclFilter, Permission};
 use ottla_types::quota::QuotaEntity;
 use ottla_types::scram::ScramMechanism;
+use std::fmt::Display;
 
-pub(super) async fn describe(admin: &Admin) -> Result<AccessView, ClientError> {
+pub(super) async fn describe(admin: &Admin, with_keys: bool) -> Result<AccessView, ClientError> {
     let acls = match admin.describe_acls(&AclFilter::default()).await {
         Ok(acls) => Some(acls.into_iter().collect()),
         Err(error) if error.code() == Some(ErrorCode::SecurityDisabled) => None,
@@ -21,7 +23,8 @@ pub(super) async fn describe(admin: &Admin) -> Result<AccessView, ClientError> {
         let user = entity.user.as_ref()?.as_nullable().filter(|_| entity.client_id.is_none())?;
         Some((user.to_owned(), limits))
     });
-    Ok(AccessView { credentials: credentials.collect(), acls, quotas: quotas.collect() })
+    let access_keys = if with_keys { Some(admin.access_keys().await?) } else { None };
+    Ok(AccessView { credentials: credentials.collect(), access_keys, acls, quotas: quotas.collect() })
 }
 
 /// Takes access away before it grants any, so that a user never has more than under its old or its new spec. An ACL
@@ -29,6 +32,7 @@ pub(super) async fn describe(admin: &Admin) -> Result<AccessView, ClientError> {
 /// remaining steps are skipped for a user for which one is refused.
 pub(super) async fn alter(admin: &Admin, changes: Vec<AccessChanges>) -> Result<Refusals, ClientError> {
     let mut batch = Batch { admin, changes, refused: Refusals::new() };
+    batch.alter_access_keys(|changes| changes.delete_access_key).await?;
     // A request can hold only one change per user.
     for mechanism in ScramMechanism::ALL {
         let deletion = |it: &AccessChanges| {
@@ -46,6 +50,7 @@ pub(super) async fn alter(admin: &Admin, changes: Vec<AccessChanges>) -> Result<
         it.set_credential.clone().map(|(mechanism, password)| ScramChange::set(&it.user, mechanism, password))
     };
     batch.alter_credentials(upsertion).await?;
+    batch.alter_access_keys(|changes| changes.set_access_key.is_some()).await?;
     Ok(batch.refused)
 }
 
@@ -70,6 +75,22 @@ impl Batch<'_> {
             );
             self.record(results);
         }
+        Ok(())
+    }
+
+    /// Each key takes a request of its own.
+    async fn alter_access_keys(&mut self, is_due: fn(&AccessChanges) -> bool) -> Result<(), ClientError> {
+        let (mut users, mut requests) = (Vec::new(), Vec::new());
+        for changes in self.changes.iter().filter(|changes| is_due(changes)) {
+            users.push(changes.user.clone());
+            requests.push(self.admin.set_access_key(&changes.user, changes.set_access_key.clone()));
+        }
+        let results = concurrently(requests).await.into_iter().map(|result| match result {
+            Err(error) if error.code().is_none() || error.is_retriable() => Err(error),
+            answer => Ok(answer),
+        });
+        let results: Vec<_> = results.collect::<Result<_, _>>()?;
+        self.record(users.into_iter().zip(results));
         Ok(())
     }
 
@@ -124,7 +145,7 @@ impl Batch<'_> {
             .unzip()
     }
 
-    fn record<T>(&mut self, results: impl IntoIterator<Item = (String, Result<T, ApiError>)>) {
+    fn record<T, E: Display>(&mut self, results: impl IntoIterator<Item = (String, Result<T, E>)>) {
         let errors = results.into_iter().filter_map(|(user, result)| Some((user, result.err()?.to_string())));
         self.refused.extend(errors);
         self.changes.retain(|changes| !self.refused.contains_key(&changes.user));

@@ -160,8 +160,8 @@ pub trait Brokers: Send + Sync {
     /// Replaces the topics or users that one broker's console shows as managed.
     fn declare_managed(&self, broker: i32, kind: ManagedKind, names: ManagedResources)
     -> AdminFuture<'_, ()>;
-    /// Describes the SCRAM credentials, ACLs and quotas of all users.
-    fn describe_access(&self) -> AdminFuture<'_, AccessView>;
+    /// Describes the SCRAM credentials, ACLs and quotas of all users, and their access keys if `with_keys`.
+    fn describe_access(&self, with_keys: bool) -> AdminFuture<'_, AccessView>;
     /// Alters the credentials, ACLs and quotas of users. Errors are keyed by user.
     fn alter_access(&self, changes: Vec<AccessChanges>) -> AdminFuture<'_, Refusals>;
 }

@@ -8,7 +8,7 @@ use k8s_openapi::api::networking::v1::NetworkPolicy;
 use k8s_openapi::api::policy::v1::PodDisruptionBudget;
 use kube::ResourceExt;
 use kube::api::{DeleteParams, Patch, PatchParams, Preconditions};
-use ottla_operator_core::cluster::Cluster;
+use ottla_operator_core::cluster::{Cluster, WebPort};
 use ottla_operator_core::objects::Certificate;
 use ottla_operator_core::plan::Plan;
 use ottla_operator_core::status::{PlanOutcome, Refusal, RefusalReason};
@@ -48,8 +48,9 @@ pub(super) async fn apply_supporting(
     let listeners = json!([spec.listeners, plan.external, plan.certificate, plan.ca_bundle, plan.holds_pods]);
     let budgets = objects::disruption_budgets(cluster);
     let account = objects::service_account(cluster);
+    let web = json!([spec.console, spec.sqs, spec.has_logins()]);
     let hash = objects::stable_hash(
-        json!([account, config, spec.console, spec.services, spec.network_policy, budgets, listeners])
+        json!([account, config, web, spec.services, spec.network_policy, budgets, listeners])
             .to_string()
             .as_bytes(),
     );
@@ -122,11 +123,13 @@ async fn apply_listeners(
     plan: &Plan,
     outcome: &mut PlanOutcome,
 ) -> Result<(), ReconcileError> {
-    let console = objects::console_service(cluster);
-    if cluster.spec.console.is_some() {
-        apply_if_managed(context, cluster, console, outcome).await?;
-    } else {
-        record(outcome, remove::<Service>(context, cluster, &console.name_any()).await)?;
+    for name in WebPort::NAMES {
+        if let Some(port) = cluster.spec.web_ports().find(|port| port.name == name) {
+            apply_if_managed(context, cluster, objects::web_service(cluster, port), outcome).await?;
+        } else {
+            let service = names::web_service(&cluster.name_any(), name);
+            record(outcome, remove::<Service>(context, cluster, &service).await)?;
+        }
     }
     for service in &plan.external.services {
         apply_if_managed(context, cluster, service.clone(), outcome).await?;

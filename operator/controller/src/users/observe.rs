@@ -15,7 +15,7 @@ use ottla_operator_core::names;
 use ottla_operator_core::teams::Admission;
 use ottla_operator_core::user::User;
 use ottla_operator_core::users::{
-    MAX_PASSWORD_BYTES, SECRET_SELECTOR, UsersView, cluster_id, cluster_of_secret,
+    MAX_PASSWORD_BYTES, SECRET_SELECTOR, UsersView, cluster_id, cluster_of_secret, uses_access_keys,
 };
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -31,7 +31,7 @@ pub(super) async fn observe(
     users: &[&User],
 ) -> Result<Observation, String> {
     let admin = brokers::connect(context, &cluster, super::PURPOSE).await?;
-    let access = admin.describe_access().await?;
+    let access = admin.describe_access(uses_access_keys(&cluster)).await?;
     cluster_id(&cluster).ok_or("the cluster has no id yet")?;
     let name = cluster.name_any();
     let read = async {

@@ -6,17 +6,37 @@ use ottla_operator_core::release::{objections, retain_omitted};
 use ottla_operator_core::validate;
 
 const SERVICE: &str = "/api/v1/namespaces/shop/services/prod-console";
-const CONFIG: &str = "/api/v1/namespaces/shop/configmaps/prod-config";
-const BUNDLE: &str = "/api/v1/namespaces/shop/configmaps/prod-ca";
+pub const CONFIG: &str = "/api/v1/namespaces/shop/configmaps/prod-config";
+pub const BUNDLE: &str = "/api/v1/namespaces/shop/configmaps/prod-ca";
 const CERTIFICATE: &str = "/api/v1/namespaces/shop/secrets/prod-broker-tls";
-const POLICY: &str = "/apis/networking.k8s.io/v1/namespaces/shop/networkpolicies/prod";
+pub const POLICY: &str = "/apis/networking.k8s.io/v1/namespaces/shop/networkpolicies/prod";
 
 /// The CAs, the certificate and the StatefulSet take one reconciliation each.
-async fn apply(fixture: &Fixture, spec: Value) {
+pub async fn apply(fixture: &Fixture, spec: Value) {
     let cluster = resource(fixture, spec);
     for _ in 0..3 {
         reconcile(fixture, &cluster).await;
     }
+}
+
+/// The restart hash, the spec of the pods and that of the NetworkPolicy.
+pub fn pods_and_policy(fixture: &Fixture) -> Value {
+    let get = |path| fixture.kubernetes.get(path).unwrap();
+    let template = &get(SET)["spec"]["template"];
+    json!([
+        template["metadata"]["annotations"]["ottla.dev/restart-hash"],
+        template["spec"],
+        get(POLICY)["spec"]
+    ])
+}
+
+pub fn certificate_names(fixture: &Fixture) -> Vec<String> {
+    let secret = serde_json::from_value(fixture.kubernetes.get(CERTIFICATE).unwrap()).unwrap();
+    SecretView::new(&secret).certificate.unwrap().names.into_iter().collect()
+}
+
+pub fn errors(spec: &Value) -> usize {
+    validate::cluster(&Cluster::new("a", serde_json::from_value(spec.clone()).unwrap())).len()
 }
 
 #[tokio::test]
@@ -34,16 +54,8 @@ async fn a_cluster_without_the_field_has_no_trace_of_the_console() {
 async fn a_plaintext_cluster_gets_the_console_and_returns_to_its_previous_pods() {
     let fixture = fixture();
     let get = |path| fixture.kubernetes.get(path).unwrap();
-    let state = || {
-        let template = &get(SET)["spec"]["template"];
-        json!([
-            template["metadata"]["annotations"]["ottla.dev/restart-hash"],
-            template["spec"],
-            get(POLICY)["spec"]
-        ])
-    };
     apply(&fixture, json!({})).await;
-    let before = state();
+    let before = pods_and_policy(&fixture);
     let peers = json!([{"ipBlock": {"cidr": "192.0.2.0/24"}}]);
     apply(
         &fixture,
@@ -55,8 +67,7 @@ async fn a_plaintext_cluster_gets_the_console_and_returns_to_its_previous_pods()
     {
         assert!(file.contains(&format!("ottla.console.{setting}")), "{file}");
     }
-    let names =
-        SecretView::new(&serde_json::from_value(get(CERTIFICATE)).unwrap()).certificate.unwrap().names;
+    let names = certificate_names(&fixture);
     for host in ["a.example", "localhost", "prod-console.shop.svc"] {
         assert!(names.iter().any(|name| name == host), "{names:?}");
     }
@@ -67,14 +78,11 @@ async fn a_plaintext_cluster_gets_the_console_and_returns_to_its_previous_pods()
         json!({"from": peers, "ports": [{"port": 9480, "protocol": "TCP"}]})
     );
     apply(&fixture, json!({})).await;
-    assert_eq!((state(), fixture.kubernetes.get(SERVICE)), (before, None));
+    assert_eq!((pods_and_policy(&fixture), fixture.kubernetes.get(SERVICE)), (before, None));
 }
 
 #[test]
 fn conflicts_with_the_console_are_refused_only_if_the_cluster_has_the_field() {
-    let errors = |spec: &Value| {
-        validate::cluster(&Cluster::new("a", serde_json::from_value(spec.clone()).unwrap())).len()
-    };
     for mut spec in [
         json!({"config": {"ottla.console.open": "true"}}),
         json!({"config": {"ssl.keystore.type": "PEM"}}),

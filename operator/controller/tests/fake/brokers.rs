@@ -334,7 +334,7 @@ impl Brokers for FakeAdmin {
         self.this.done(format!("mirror {verb}"), Vec::new())
     }
 
-    fn describe_access(&self) -> AdminFuture<'_, AccessView> {
+    fn describe_access(&self, _with_keys: bool) -> AdminFuture<'_, AccessView> {
         let access = self.this.access.lock().unwrap().clone();
         async move { Ok(access) }.boxed()
     }

@@ -132,6 +132,10 @@ impl Listener {
         self.port == names::KAFKA_PORT
     }
 
+    pub(crate) fn has_login(&self) -> bool {
+        self.authentication.kind() != AuthenticationType::None
+    }
+
     #[must_use]
     pub fn security_protocol(&self) -> SecurityProtocol {
         match (self.tls, self.authentication.kind().sasl_mechanisms().is_empty()) {

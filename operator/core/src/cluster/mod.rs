@@ -14,12 +14,14 @@ mod rollout;
 mod schema_registry;
 mod security;
 mod services;
+mod sqs;
 mod status;
 mod storage;
 mod strimzi;
 #[cfg(test)]
 mod tests;
 mod tiered_storage;
+mod web_ports;
 
 pub use console::Console;
 pub use features::{FeatureLevel, FeatureUpgrade, Features, FeaturesStatus, ImageLevels};
@@ -41,6 +43,7 @@ pub use rollout::{RestartUnit, Rollout, SingleReplica};
 pub use schema_registry::SchemaRegistry;
 pub use security::{Authorization, CaSpec, IssuerRef, Tls};
 pub use services::{IpFamily, IpFamilyPolicy, ServiceTemplate, Services};
+pub use sqs::Sqs;
 pub use status::{
     BrokerPodStatus, CaPhase, CaStatus, ClusterStatus, ListenerStatus, PartitionCounts, StepStatus, TlsMode,
     TlsStatus,
@@ -48,6 +51,7 @@ pub use status::{
 pub use storage::{AutoGrow, Retention, RetentionPolicy, Storage, UpdateStrategy};
 pub use strimzi::Strimzi;
 pub use tiered_storage::{TieredStorage, TieredStorageStatus};
+pub use web_ports::WebPort;
 
 use k8s_openapi::api::core::v1::ResourceRequirements;
 use kube::{CustomResource, KubeSchema};
@@ -207,6 +211,11 @@ pub struct ClusterSpec {
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub console: Option<Console>,
 
+    /// Serves the queues through the SQS API at the Service `NAME-sqs`, on port 9324. On a cluster with logins, Users
+    /// get access keys. A change of `tls` causes a rolling restart, as does adding or removing this field.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub sqs: Option<Sqs>,
+
     /// The registry with which the console, and the CLI in a broker's pod, read and write Avro, Protobuf and JSON
     /// Schema. A change causes a rolling restart, but a change within its Secrets needs none.
     #[serde(default, skip_serializing_if = "Option::is_none")]
@@ -304,10 +313,16 @@ impl ClusterSpec {
         self.tls.is_some() || self.authorization.is_some() || self.client_listeners().iter().any(is_secured)
     }
 
-    /// True if the brokers need a certificate, for each other or only for the console.
+    /// True if the cluster has ACLs or a listener with a login, so that SQS requests need an access key.
+    #[must_use]
+    pub fn has_logins(&self) -> bool {
+        self.enabled_authorization().is_some() || self.client_listeners().iter().any(Listener::has_login)
+    }
+
+    /// True if the brokers need a certificate, for each other or only for a [`WebPort`].
     #[must_use]
     pub fn needs_certificates(&self) -> bool {
-        self.is_secured() || self.console.is_some()
+        self.is_secured() || self.web_ports().any(|port| port.uses_tls)
     }
 }
 

@@ -82,7 +82,7 @@ impl TlsMode {
     #[must_use]
     pub fn target(self, spec: &ClusterSpec) -> Self {
         if self <= Self::Allow && !spec.is_secured() {
-            // The console needs only the certificate, and this mode can be left again.
+            // A web port needs only the certificate, and this mode can be left again.
             if spec.needs_certificates() { Self::Allow } else { Self::Disabled }
         } else if spec.client_listeners().iter().any(Listener::shares_inter_broker_port) {
             Self::Prefer

@@ -4,13 +4,13 @@
 //! clients may share 9092, as they do in a cluster without `spec.listeners`.
 
 mod addresses;
-pub(crate) mod console;
 mod inter_broker;
 mod routes;
 mod settings;
 pub(crate) mod sources;
 #[cfg(test)]
 mod tests;
+pub(crate) mod web;
 
 pub(crate) use addresses::ROUTED_PORT;
 pub use addresses::{Address, Host, ListenerAddresses};
@@ -71,10 +71,15 @@ pub fn is_plaintext_only(cluster: &Cluster, inter_broker: InterBroker) -> bool {
 
 /// The DNS name that a pod advertises inside the Kubernetes cluster.
 fn pod_host(cluster: &Cluster, broker: i32) -> String {
-    let name = cluster.name_any();
-    let headless = names::service_host(&names::headless(&name), &cluster.namespace().unwrap_or_default());
+    let headless = advertised_host(cluster, &names::headless(&cluster.name_any()));
+    format!("{}.{headless}", cluster.pod_name(broker))
+}
+
+/// The DNS name under which clients are sent to a Service.
+fn advertised_host(cluster: &Cluster, service: &str) -> String {
+    let host = names::service_host(service, &cluster.namespace().unwrap_or_default());
     let domain = cluster.spec.cluster_domain.as_ref().map(|domain| format!(".{domain}")).unwrap_or_default();
-    format!("{}.{headless}{domain}", cluster.pod_name(broker))
+    format!("{host}{domain}")
 }
 
 /// The names of a cluster's brokers inside Kubernetes. The wildcard covers brokers that are added later.

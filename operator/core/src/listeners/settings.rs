@@ -1,6 +1,6 @@
 //! The broker settings and the Secret mounts that the listeners need. No setting contains a secret.
 
-use super::{InterBroker, Listeners, console, pod_host};
+use super::{InterBroker, Listeners, pod_host, web};
 use crate::certificates::{CA_CERTIFICATE, CLIENTS_CA_CERTIFICATE, REVOCATION_LISTS};
 use crate::cluster::{AuthenticationType, Cluster, Listener, OAuth, TlsMode};
 use crate::config::Properties;
@@ -114,7 +114,7 @@ impl Listeners {
         let protocol = if mode == TlsMode::Disabled { "PLAINTEXT" } else { "SSL" };
         let mut bound = vec![format!("{name}://:{}", names::KAFKA_PORT)];
         let mut protocols = vec![format!("{name}:{protocol}")];
-        let mut settings = console::settings(cluster);
+        let mut settings = web::settings(cluster);
         for listener in cluster.spec.client_listeners().iter().filter(|one| !one.shares_inter_broker_port()) {
             let name = listener.name.to_uppercase();
             bound.push(format!("{name}://:{}", listener.port));

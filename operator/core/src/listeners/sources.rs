@@ -3,7 +3,7 @@
 //! A port without a login admits only the Cluster's namespace, unless the spec names other sources. A Cluster that
 //! an operator without this rule has run may have clients anywhere, so its ports stay open by default.
 
-use crate::cluster::{AuthenticationType, Cluster, ClusterStatus, Listener};
+use crate::cluster::{Cluster, ClusterStatus, Listener, Sqs};
 use crate::conditions;
 use k8s_openapi::api::networking::v1::NetworkPolicyPeer;
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::LabelSelector;
@@ -54,11 +54,10 @@ pub(crate) enum Sources<'a> {
 
 impl<'a> Sources<'a> {
     pub(crate) fn of_listener(cluster: &Cluster, listener: &'a Listener) -> Self {
-        let has_login = listener.authentication.kind() != AuthenticationType::None;
         match &listener.network_policy_peers {
             Some(peers) => Self::named(peers),
             // The load balancer checks these ranges, and the pods may not see the addresses of its clients.
-            None if has_login || !listener.load_balancer_source_ranges.is_empty() => Self::Any,
+            None if listener.has_login() || !listener.load_balancer_source_ranges.is_empty() => Self::Any,
             None => Self::without_login(cluster),
         }
     }
@@ -66,6 +65,12 @@ impl<'a> Sources<'a> {
     pub(crate) fn of_http_port(cluster: &'a Cluster) -> Self {
         let peers = cluster.spec.network_policy.metrics_peers.as_deref();
         peers.map_or_else(|| Self::without_login(cluster), Self::named)
+    }
+
+    /// No Cluster had this port before the rule.
+    pub(crate) fn of_sqs(cluster: &Cluster, sqs: &'a Sqs) -> Self {
+        let default = if cluster.spec.has_logins() { Self::Any } else { Self::OwnNamespace };
+        sqs.network_policy_peers.as_deref().map_or(default, Self::named)
     }
 
     fn without_login(cluster: &Cluster) -> Self {

@@ -27,7 +27,7 @@ pub use certificates::{Certificate, ca_bundle, listener_bundle, listener_certifi
 pub use external::{ExternalObjects, Route, TlsRoute, listener_type};
 pub use image_check::{checked_levels, image_check};
 pub use managed_metadata::ManagedMetadata;
-pub use network::{console_service, network_policy, services, strimzi_bootstrap};
+pub use network::{network_policy, services, strimzi_bootstrap, web_service};
 pub use ownership::{is_managed, is_owned, volume_owner};
 pub use pod::restart_hash;
 pub use pull_secrets::PullSecrets;

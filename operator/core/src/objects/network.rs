@@ -1,7 +1,7 @@
 //! Services and the network policy.
 
 use super::meta;
-use crate::cluster::{Cluster, Listener, ListenerType, ServiceTemplate, Strimzi};
+use crate::cluster::{Cluster, Listener, ListenerType, ServiceTemplate, Strimzi, WebPort};
 use crate::listeners::sources::{NAMESPACE_LABEL, Sources};
 use crate::names;
 use k8s_openapi::api::core::v1::{Service, ServicePort, ServiceSpec};
@@ -100,21 +100,19 @@ pub fn strimzi_bootstrap(cluster: &Cluster, strimzi: &Strimzi) -> Option<Service
     })
 }
 
-/// The Service of `spec.console`. A session works on every broker, so it needs no affinity.
+/// The console's sessions and the receipt handles of SQS work on every broker, so this needs no affinity.
 #[must_use]
-pub fn console_service(cluster: &Cluster) -> Service {
-    let https = ServicePort {
-        app_protocol: Some("https".to_owned()),
-        ..port(names::CONSOLE_PORT_NAME, names::CONSOLE_PORT)
-    };
+pub fn web_service(cluster: &Cluster, web: WebPort) -> Service {
+    let port =
+        ServicePort { app_protocol: Some(web.scheme().to_owned()), ..port(&web.port_name(), web.number) };
     Service {
-        metadata: meta(cluster, names::console(&cluster.name_any())),
-        spec: Some(ServiceSpec { ports: Some(vec![https]), ..common_service_spec(cluster) }),
+        metadata: meta(cluster, names::web_service(&cluster.name_any(), web.name)),
+        spec: Some(ServiceSpec { ports: Some(vec![port]), ..common_service_spec(cluster) }),
         status: None,
     }
 }
 
-/// Allows ingress only to the listeners, the console and the HTTP port, each from its [`Sources`]. The brokers and
+/// Allows ingress only to the listeners, the web ports and the HTTP port, each from its [`Sources`]. The brokers and
 /// the operator, which runs in `operator_namespace`, always reach the inter-broker port.
 #[must_use]
 pub fn network_policy(cluster: &Cluster, operator_namespace: &str) -> NetworkPolicy {
@@ -127,6 +125,7 @@ pub fn network_policy(cluster: &Cluster, operator_namespace: &str) -> NetworkPol
     if let Some(console) = &cluster.spec.console {
         rules.push(rule(names::CONSOLE_PORT, Sources::named(&console.network_policy_peers)));
     }
+    rules.extend(cluster.spec.sqs.iter().map(|sqs| rule(names::SQS_PORT, Sources::of_sqs(cluster, sqs))));
     NetworkPolicy {
         metadata: meta(cluster, names::stateful_set(&name)),
         spec: Some(NetworkPolicySpec {

@@ -156,7 +156,7 @@ fn ports(cluster: &Cluster) -> Vec<ContainerPort> {
         vec![port(names::KAFKA_PORT_NAME, names::KAFKA_PORT), port(names::HTTP_PORT_NAME, names::HTTP_PORT)];
     let listeners = cluster.spec.client_listeners().iter().filter(|one| !one.shares_inter_broker_port());
     ports.extend(listeners.map(|listener| port(&names::listener_port(&listener.name), listener.port)));
-    ports.extend(cluster.spec.console.iter().map(|_| port(names::CONSOLE_PORT_NAME, names::CONSOLE_PORT)));
+    ports.extend(cluster.spec.web_ports().map(|web| port(&web.port_name(), web.number)));
     ports
 }
 

@@ -98,7 +98,7 @@ fn has_loaded(observed: &Observed<'_>, view: &CertificatesView, broker: i32) -> 
     view.of_brokers(observed.cluster).is_some_and(|(_, leaf)| presented == Some(&leaf.fingerprint))
 }
 
-/// The names of the listeners and the console that present the certificate in `secret`.
+/// The names of the listeners and the web ports that present the certificate in `secret`.
 fn required_names(observed: &Observed<'_>, plan: &Plan, secret: &str) -> BTreeSet<String> {
     let uses = |client: &&ListenerAddresses| {
         client.listener.certificate_secret_name.is_none()
@@ -108,7 +108,8 @@ fn required_names(observed: &Observed<'_>, plan: &Plan, secret: &str) -> BTreeSe
     let clients = plan.listeners.clients.iter().filter(uses);
     let mut hosts: BTreeSet<String> = clients.flat_map(|client| client.certificate_names(observed)).collect();
     if secret == names::broker_tls(&observed.cluster.name_any()) {
-        hosts.extend(listeners::console::hosts(observed.cluster));
+        let ports = observed.cluster.spec.web_ports().filter(|port| port.uses_tls);
+        hosts.extend(ports.flat_map(|port| listeners::web::hosts(observed.cluster, port)));
     }
     // Brokers advertise their previous addresses until they restart, and a pod usually returns to its node.
     let is_placed = |broker| observed.pods.get(&broker).is_some_and(|pod| pod.node_ip.is_some());
@@ -144,7 +145,7 @@ fn missing(
     Some(format!("waiting for a certificate for {host} in Secret {name}"))
 }
 
-/// The CAs of the certificate that each TLS listener and the console present, by the listener's name.
+/// The CAs of the certificate that each listener and web port with TLS presents, by the listener's name.
 fn client_bundles(observed: &Observed<'_>, view: &CertificatesView, plan: &Plan) -> BTreeMap<String, String> {
     let cluster = observed.cluster;
     let bundle = |(listener, name): (&str, String)| {
@@ -164,12 +165,11 @@ fn client_bundles(observed: &Observed<'_>, view: &CertificatesView, plan: &Plan)
     let listeners = cluster.spec.client_listeners().iter();
     let listeners =
         listeners.filter_map(|it| Some((it.name.as_str(), SecretMount::keystore(cluster, it)?.secret)));
-    let console = cluster
-        .spec
-        .console
-        .iter()
-        .map(|_| (names::CONSOLE_LISTENER, names::broker_tls(&cluster.name_any())));
-    listeners.chain(console).map(bundle).collect()
+    let ports = cluster.spec.web_ports().filter(|port| port.uses_tls);
+    listeners
+        .chain(ports.map(|port| (port.name, names::broker_tls(&cluster.name_any()))))
+        .map(bundle)
+        .collect()
 }
 
 /// The kubelet updates a volume when its pod changes, and otherwise only about once a minute.

@@ -15,11 +15,12 @@ pub(super) fn widened(kind: &str, current: &Value, target: &Value) -> Vec<&'stat
         "Cluster" => vec![
             ("listeners", opens_listener(current, target)),
             ("console", opens_console(&current["console"], &target["console"])),
+            ("sqs", opens_sqs(&current["sqs"], &target["sqs"])),
             ("authorization", weakens_acls(&current["authorization"], &target["authorization"])),
             (
                 "networkPolicy",
                 changes("/networkPolicy/enabled") && target["networkPolicy"]["enabled"] == false
-                    || opens_metrics(&current["networkPolicy"], &target["networkPolicy"]),
+                    || opens_port(&current["networkPolicy"], &target["networkPolicy"], "metricsPeers"),
             ),
             ("teams", !is_subset(items(&target["teams"]), items(&current["teams"]))),
             ("tls", changes("/tls/clientsCa/secretName") || changes("/tls/clusterCa/secretName")),
@@ -62,17 +63,25 @@ fn opens_console(current: &Value, target: &Value) -> bool {
             || !keeps_sources(target, current, "networkPolicyPeers"))
 }
 
+fn opens_sqs(current: &Value, target: &Value) -> bool {
+    let encryption = |sqs: &Value| sqs["tls"].as_bool().map_or(0, |tls| if tls { 1 } else { -1 });
+    target.is_object()
+        && (current.is_null()
+            || encryption(target) < encryption(current)
+            || opens_port(current, target, "networkPolicyPeers"))
+}
+
 fn keeps_sources(new: &Value, old: &Value, field: &str) -> bool {
     let (new, old) = (items(&new[field]), items(&old[field]));
     old.is_empty() || !new.is_empty() && is_subset(new, old)
 }
 
-fn opens_metrics(current: &Value, target: &Value) -> bool {
-    const FIELD: &str = "metricsPeers";
-    if current[FIELD].is_null() {
-        !is_own_namespace(&target[FIELD])
+/// Compares the peers in `field` of a port that may admit only the Cluster's namespace by default.
+fn opens_port(current: &Value, target: &Value, field: &str) -> bool {
+    if current[field].is_null() {
+        !is_own_namespace(&target[field])
     } else {
-        !keeps_sources(target, current, FIELD)
+        !keeps_sources(target, current, field)
     }
 }
 

@@ -2,6 +2,7 @@
 //! remove capacity or widen access.
 
 use super::{MANAGER, items};
+use crate::cluster::WebPort;
 use serde_json::Value;
 
 const FIELDS: [&[&str]; 9] = [
@@ -43,8 +44,10 @@ pub fn retain_omitted(resource: &mut Value, existing: &Value) {
             restrictions(listener, old);
         }
     }
-    if let Some(console) = spec.get_mut("console").filter(|console| console.is_object()) {
-        restrictions(console, &existing["console"]);
+    for field in WebPort::NAMES {
+        if let Some(port) = spec.get_mut(field).filter(|port| port.is_object()) {
+            restrictions(port, &existing[field]);
+        }
     }
     let metrics_peers = &existing["networkPolicy"]["metricsPeers"];
     if spec["networkPolicy"]["metricsPeers"].is_null() && !metrics_peers.is_null() {

@@ -98,7 +98,8 @@ pub struct UserSpec {
     pub pkcs12: bool,
 
     /// Policy for a password that the principal already has. `Refuse`, the default, changes nothing and reports
-    /// the reason `Exists`. `Adopt` replaces it, for all SCRAM mechanisms.
+    /// the reason `Exists`. `Adopt` replaces it, for all SCRAM mechanisms. An access key is also replaced only with
+    /// `Adopt`.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(with = "Option<String>", extend("enum" = ["Adopt", "Refuse"]))]
     pub adoption_policy: Option<crate::topic::AdoptionPolicy>,

@@ -37,7 +37,7 @@ pub struct UserStatus {
 /// The entries that a User has created on the brokers.
 #[derive(KubeSchema, Serialize, Deserialize, Clone, Debug, Default, PartialEq, Eq)]
 pub struct Managed {
-    /// The SCRAM mechanisms that have a credential.
+    /// The SCRAM mechanisms that have a credential, and `ACCESS-KEY` for the key of the SQS API.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub credentials: Vec<String>,
     /// The ACLs, grouped by resource.
@@ -49,6 +49,13 @@ pub struct Managed {
 }
 
 impl Managed {
+    /// The entry of `credentials` for an access key.
+    pub(crate) const ACCESS_KEY: &'static str = "ACCESS-KEY";
+
+    pub(crate) fn has_access_key(&self) -> bool {
+        self.credentials.iter().any(|name| name == Self::ACCESS_KEY)
+    }
+
     pub(crate) fn has_quota(&self, key: QuotaKey) -> bool {
         self.quotas.iter().any(|name| name == key.name())
     }

@@ -1,19 +1,23 @@
 //! Compares the credentials, ACLs and quotas that a User wants with those that the brokers have.
 
+use super::access_key::DesiredKey;
 use crate::teams::Admission;
 use crate::user::{AclRule, Managed, User};
 use ottla_metadata::authorizer::includes;
+use ottla_security::access_key::fingerprint;
 use ottla_security::sasl::Password;
 use ottla_types::acl::{Acl, Permission};
 use ottla_types::quota::QuotaKey;
 use ottla_types::scram::ScramMechanism;
-use ottla_types::security::Principal;
+use ottla_types::security::{AccessSecret, Principal};
 use std::collections::{BTreeMap, BTreeSet};
 
 /// The credentials, ACLs and quotas of all users of a cluster. Users are keyed by the names of their principals.
 #[derive(Debug, Clone, Default, PartialEq)]
 pub struct AccessView {
     pub credentials: BTreeMap<String, BTreeSet<ScramMechanism>>,
+    /// The fingerprint of each access key; `None` unless [`super::uses_access_keys`].
+    pub access_keys: Option<BTreeMap<String, String>>,
     /// `None` if authorization is disabled.
     pub acls: Option<BTreeSet<Acl>>,
     pub quotas: BTreeMap<String, BTreeMap<QuotaKey, f64>>,
@@ -26,6 +30,8 @@ pub struct AccessChanges {
     pub user: String,
     pub delete_credentials: Vec<ScramMechanism>,
     pub set_credential: Option<(ScramMechanism, Password)>,
+    pub delete_access_key: bool,
+    pub set_access_key: Option<AccessSecret>,
     pub create_acls: Vec<Acl>,
     pub delete_acls: Vec<Acl>,
     /// The new limit for each key; `None` removes the limit.
@@ -57,6 +63,8 @@ impl AccessChanges {
     pub fn is_empty(&self) -> bool {
         self.delete_credentials.is_empty()
             && self.set_credential.is_none()
+            && !self.delete_access_key
+            && self.set_access_key.is_none()
             && self.create_acls.is_empty()
             && self.delete_acls.is_empty()
             && self.quotas.is_empty()
@@ -67,6 +75,7 @@ impl AccessChanges {
 #[derive(Debug, Default)]
 pub(super) struct DesiredAccess {
     mechanism: Option<ScramMechanism>,
+    access_key: DesiredKey,
     acls: BTreeSet<Acl>,
     quotas: BTreeMap<QuotaKey, f64>,
     /// A team does not adopt a denial, which it could then remove.
@@ -81,6 +90,7 @@ impl DesiredAccess {
         quotas.retain(|key, _| managed.has_quota(*key));
         Self {
             mechanism: user.scram_mechanism(),
+            access_key: DesiredKey::Unchanged,
             acls: acls_of(&managed.acls, &principal),
             quotas,
             adopts_denials: false,
@@ -102,10 +112,15 @@ impl DesiredAccess {
         quotas.extend(user.spec.quotas.unwrap_or_default().limits());
         Self {
             mechanism: user.scram_mechanism(),
+            access_key: DesiredKey::Unchanged,
             acls: acls_of(&user.spec.acls, &user.principal()),
             quotas,
             adopts_denials: admission.is_none(),
         }
+    }
+
+    pub(super) fn with_key(self, access_key: DesiredKey) -> Self {
+        Self { access_key, ..self }
     }
 }
 
@@ -131,6 +146,7 @@ impl Difference {
         let mut difference = Self::default();
         principal.name().clone_into(&mut difference.changes.user);
         difference.compare_credentials(&managed.credentials, wanted.mechanism, password);
+        difference.compare_access_key(managed.has_access_key(), &wanted.access_key, view);
         difference.compare_quotas(&managed.quotas, &wanted.quotas, view.quotas.get(principal.name()));
         match &view.acls {
             Some(existing) => difference.compare_acls(&acls_of(&managed.acls, principal), wanted, existing),
@@ -163,6 +179,24 @@ impl Difference {
                 self.changes.delete_credentials.push(mechanism);
             }
         }
+    }
+
+    fn compare_access_key(&mut self, is_managed: bool, wanted: &DesiredKey, view: &AccessView) {
+        let stays = match wanted {
+            DesiredKey::Absent => false,
+            DesiredKey::Unchanged => is_managed,
+            DesiredKey::Present(key) => {
+                let existing = view.access_keys.as_ref().and_then(|all| all.get(&self.changes.user));
+                // The controller deletes a key with its user's last password, as when the mechanism changes.
+                let is_current =
+                    existing == Some(&fingerprint(key)) && self.changes.delete_credentials.is_empty();
+                self.changes.set_access_key = (!is_current).then(|| key.clone());
+                true
+            }
+        };
+        self.changes.delete_access_key = is_managed && !stays;
+        self.during.credentials.extend((is_managed || stays).then(|| Managed::ACCESS_KEY.to_owned()));
+        self.after.credentials.extend(stays.then(|| Managed::ACCESS_KEY.to_owned()));
     }
 
     fn compare_quotas(

@@ -1,7 +1,7 @@
 //! The contents of a User's Secret: single values, and complete settings for Java and librdkafka clients.
 
-use super::UsersView;
 use super::status::{Reason, UserState};
+use super::{UsersView, access_key};
 use crate::certificates::CA_CERTIFICATE;
 use crate::cluster::{AuthenticationType, Cluster, ListenerStatus};
 use crate::config::{self, Properties};
@@ -31,10 +31,10 @@ pub(super) enum Credential {
     External,
 }
 
-type Values = BTreeMap<&'static str, String>;
+pub(super) type Values = BTreeMap<&'static str, String>;
 
 /// The listener that the Secret describes. A User without authentication does not need one, nor does a
-/// password for the console.
+/// password for the console or a User with an access key.
 pub(super) fn listener<'a>(
     user: &User,
     cluster: &'a Cluster,
@@ -55,7 +55,7 @@ pub(super) fn listener<'a>(
         .min_by_key(|it| trusts_clients_ca(cluster, &it.name));
     let message = match (found, wanted) {
         (Some(listener), _) if listener.bootstrap.is_some() => return Ok(Some(listener)),
-        (None, None) if user.method().is_none() => return Ok(None),
+        (None, None) if user.method().is_none() || access_key::is_wanted(user, cluster) => return Ok(None),
         (None, None) if user.scram_mechanism().is_some() && cluster.spec.console.is_some() => {
             return Ok(None);
         }

@@ -6,10 +6,12 @@
 //! Invariants:
 //! - An entry is in the principal's [`Record`] before it is created, and only recorded entries are removed.
 //! - A password is stored in the Secret before it is sent to the brokers, and is sent once.
+//! - An access key is stored in the Secret first too, and is sent whenever the brokers have another fingerprint.
 //! - A principal belongs to at most one User, and a privileged one to none.
 //! - A Secret that the operator did not create for the User is never written.
 
 mod access;
+mod access_key;
 mod admission;
 mod client_settings;
 pub(crate) mod pkcs12;
@@ -24,6 +26,7 @@ mod tests;
 mod validate;
 
 pub use access::{AccessChanges, AccessView};
+pub use access_key::uses_access_keys;
 pub use admission::claimed_principal;
 pub use record::{Record, RecordChange, Records, cluster_id};
 pub use revocation::{Revocation, revocations};

@@ -1,6 +1,7 @@
 //! Plans the steps for one User.
 
 use super::access::{DesiredAccess, Difference};
+use super::access_key::{self, DesiredKey};
 use super::admission::{self, Usage};
 use super::record::{Record, RecordChange, Records};
 use super::secret::{self, ClientSecret};
@@ -193,6 +194,11 @@ impl Planner<'_> {
         let (wanted, problem) = match wanted {
             Ok(wanted) => (wanted, problem),
             Err(refusal) => (DesiredAccess::held(user, &status.managed, &view.access), Some(refusal)),
+        };
+        let stored_key = secret.as_ref().and_then(|secret| secret.access_key.as_ref());
+        let (wanted, problem) = match access_key::desired(user, stored_key, &status.managed, view) {
+            Ok(key) => (wanted.with_key(key), problem),
+            Err(obstacle) => (wanted.with_key(DesiredKey::Unchanged), problem.or(Some(obstacle))),
         };
         let difference = Difference::new(&principal, &status.managed, &wanted, password, &view.access);
         let problem = problem.or_else(|| difference.needs_authorization.then(authorization_disabled));

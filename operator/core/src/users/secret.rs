@@ -1,8 +1,8 @@
-//! Builds the Secret of a User, keeping the password and the certificate that it already has.
+//! Builds the Secret of a User, keeping the password, the certificate and the access key that it already has.
 
 use super::client_settings::{self, Credential};
 use super::status::{Reason, UserState};
-use super::{UsersView, pkcs12, secret_metadata, validate};
+use super::{UsersView, access_key, pkcs12, secret_metadata, validate};
 use crate::certificates::{self, text};
 use crate::dependent::Dependent;
 use crate::strimzi;
@@ -13,6 +13,7 @@ use k8s_openapi::apimachinery::pkg::apis::meta::v1::Time;
 use kube::ResourceExt;
 use ottla_security::certificates::{CertificateInfo, IssuedCertificate};
 use ottla_security::sasl::Password;
+use ottla_types::security::AccessSecret;
 use std::collections::BTreeMap;
 
 /// The annotation that changes with the password. Unlike a hash, it can be copied to the status safely.
@@ -25,6 +26,7 @@ pub(super) struct ClientSecret {
     pub changed: Option<Secret>,
     pub password: Option<RevisedPassword>,
     pub certificate_not_after: Option<Time>,
+    pub access_key: Option<AccessSecret>,
     /// Why the Secret lacks the settings of a listener.
     pub problem: Option<UserState>,
 }
@@ -55,7 +57,10 @@ pub(super) fn build(user: &User, view: &UsersView) -> Result<ClientSecret, UserS
         (None, _) => Credential::External,
     };
     let listener = client_settings::listener(user, &view.cluster);
-    let values = client_settings::values(user, &credential, listener.clone().ok().flatten(), view);
+    let mut values = client_settings::values(user, &credential, listener.clone().ok().flatten(), view);
+    let access_key = access_key::is_wanted(user, &view.cluster)
+        .then(|| access_key::for_secret(user, &credential, existing));
+    values.extend(access_key.iter().flat_map(|key| access_key::values(user, key, view)));
     let mut secret = with_values(user, existing, values);
     if user.spec.pkcs12 {
         pkcs12::add_stores(&mut secret, existing).map_err(|error| {
@@ -75,7 +80,7 @@ pub(super) fn build(user: &User, view: &UsersView) -> Result<ClientSecret, UserS
         Credential::External => (None, None),
     };
     let changed = (existing != Some(&secret)).then_some(secret);
-    Ok(ClientSecret { changed, password, certificate_not_after, problem: listener.err() })
+    Ok(ClientSecret { changed, password, certificate_not_after, access_key, problem: listener.err() })
 }
 
 /// The existing Secret, which may stem from an earlier User of the same name.

@@ -17,6 +17,7 @@ pub enum Reason {
     SecretConflict,
     PasswordUnavailable,
     CertificateUnavailable,
+    AccessKeyUnavailable,
     NoListener,
     AuthorizationDisabled,
     Refused,

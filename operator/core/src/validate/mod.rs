@@ -2,7 +2,6 @@
 
 mod authorities;
 pub mod bucket_secrets;
-mod console;
 mod listeners;
 mod metadata;
 mod pod_template;
@@ -11,6 +10,7 @@ mod schema_registry;
 mod strimzi;
 mod text;
 mod tiered_storage;
+mod web_ports;
 
 use crate::cluster::{Cluster, ClusterSpec, RestartUnit};
 use crate::config::{PERMIT_SAME_RACK, QUORUM_ONLY};
@@ -50,7 +50,7 @@ pub fn cluster(cluster: &Cluster) -> Vec<FieldError> {
     }));
     invalid.extend(listeners::check(spec));
     invalid.extend(listeners::check_choices(cluster));
-    invalid.extend(console::check(spec));
+    invalid.extend(web_ports::check(spec));
     invalid.extend(schema_registry::check(spec));
     invalid.extend(tiered_storage::check(spec));
     invalid.extend(metadata::check(spec));

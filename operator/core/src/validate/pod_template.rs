@@ -82,9 +82,10 @@ fn container(container: &Container, cluster: &Cluster) -> Option<String> {
         // Services and the PodMonitor select ports by name, in any container.
         if matches!(port.container_port, names::KAFKA_PORT | names::HTTP_PORT)
             || matches!(port.name.as_deref(), Some(names::KAFKA_PORT_NAME | names::HTTP_PORT_NAME))
-            || cluster.spec.console.is_some()
-                && (port.container_port == names::CONSOLE_PORT
-                    || port.name.as_deref() == Some(names::CONSOLE_PORT_NAME))
+            || cluster
+                .spec
+                .web_ports()
+                .any(|web| port.container_port == web.number || port.name == Some(web.port_name()))
             || cluster.spec.listeners.iter().flatten().any(|listener| {
                 port.container_port == listener.port
                     || port.name == Some(names::listener_port(&listener.name))

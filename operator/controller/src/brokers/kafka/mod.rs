@@ -438,8 +438,8 @@ refused.extend(refusals(results));
         async move { Ok(self.admin.alter_mirror(&name, action).await.map_err(text)?.warnings) }.boxed()
     }
 
-    fn describe_access(&self) -> AdminFuture<'_, AccessView> {
-        async move { super::access::describe(&self.admin).await.map_err(text) }.boxed()
+    fn describe_access(&self, with_keys: bool) -> AdminFuture<'_, AccessView> {
+        async move { super::access::describe(&self.admin, with_keys).await.map_err(text) }.boxed()
     }
 
     fn alter_access(&self, changes: Vec<AccessChanges>) -> AdminFuture<'_, Refusals> {

@@ -1,3 +1,4 @@
+mod access_keys;
 mod ownership;
 
 use super::*;
@@ -7,6 +8,7 @@ use crate::dependent::Dependent;
 use k8s_openapi::ByteString;
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::Time;
 use kube::ResourceExt;
+use ottla_security::access_key::fingerprint;
 use ottla_types::acl::{Acl, Operation, Resource};
 use ottla_types::quota::QuotaKey;
 use ottla_types::scram::ScramMechanism;
@@ -82,6 +84,11 @@ fn execute(plan: UserPlan, user: &mut User, view: &mut UsersView) -> AccessChang
 fn alter(view: &mut UsersView, changes: AccessChanges) -> AccessChanges {
     let credentials = view.access.credentials.entry(changes.user.clone()).or_default();
     credentials.retain(|mechanism| !changes.delete_credentials.contains(mechanism));
+    let is_deleted = credentials.is_empty() && !changes.delete_credentials.is_empty();
+    if let Some(keys) = &mut view.access.access_keys {
+        keys.retain(|user, _| *user != changes.user || !(is_deleted || changes.delete_access_key));
+        keys.extend(changes.set_access_key.iter().map(|key| (changes.user.clone(), fingerprint(key))));
+    }
     credentials.extend(changes.set_credential.iter().map(|(mechanism, _)| *mechanism));
     if let Some(acls) = &mut view.access.acls {
         acls.retain(|acl| !changes.delete_acls.contains(acl));

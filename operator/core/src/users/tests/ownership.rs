@@ -60,7 +60,7 @@ impl World {
 
     /// The numbers of credentials, ACLs and quotas on the brokers.
     fn entries(&self) -> [usize; 3] {
-        let AccessView { credentials, acls, quotas } = &self.view.access;
+        let AccessView { credentials, acls, quotas, .. } = &self.view.access;
         [
             credentials.values().flatten().count(),
             acls.iter().flatten().count(),
