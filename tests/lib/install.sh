@@ -77,6 +77,13 @@ install_elasticmq() {
   exclusively elasticmq install_jars "$pom" "$libs" && export OTTLA_TEST_ELASTICMQ=$libs
 }
 
+# The Java libraries that use the SQS API; sets OTTLA_TEST_SQS_LIBS.
+install_sqs_jars() {
+  local libs pom=$ROOT/tests/clients/sqs/java/pom.xml
+  libs=$CACHE/tools/sqs-$(sha256sum "$pom" | cut -c1-16)
+  exclusively sqs install_jars "$pom" "$libs" && export OTTLA_TEST_SQS_LIBS=$libs
+}
+
 # The dependencies in a package.json; sets NODE_PATH.
 install_node_packages() { # manifest
   local folder manifest=$ROOT/$1

@@ -45,7 +45,8 @@ RESTORE_BY_RESOURCE=test_backup_applications.py
 step_clients-long() {
   run_clients --all -m long --ignore-glob='*_flink.py' --ignore-glob='*_upstream.py' --deselect "$REGISTRY_TEST" \
     --ignore "$MOVE_BY_GUIDE" --ignore test_cluster_capacity.py --ignore test_cluster_soak.py \
-    --ignore test_cluster_stores.py --ignore "$RESTORE_OF_APPLICATIONS"
+    --ignore test_cluster_stores.py --ignore "$RESTORE_OF_APPLICATIONS" \
+    --ignore test_sqs_frameworks.py --ignore test_sqs_oracles.py
 }
 
 step_buckets() {
@@ -71,6 +72,14 @@ step_registry() {
 step_flink() { run_clients --all test_cluster_transactions_flink.py; }
 
 step_upstream() { run_clients --all test_cluster_transactions_upstream.py test_cluster_queues_upstream.py; }
+
+# Job frameworks in five languages on the SQS listener, and its comparison with moto and ElasticMQ.
+step_sqs-frameworks() {
+  install_python tests/clients/sqs/requirements.txt && install_kafka && install_sqs_jars && install_elasticmq || return
+  install_node_packages tests/clients/sqs/node/package.json && select_broker || return
+  (cd tests/clients/sqs/go && retry go mod download && go vet .) || return
+  pytest_in clients --all test_sqs_frameworks.py test_sqs_oracles.py
+}
 
 step_sasl-ssl() { OTTLA_TEST_SECURITY=SASL_SSL run_clients; }
 

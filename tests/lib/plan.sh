@@ -8,7 +8,7 @@ WAITING_STEPS=(compatibility main console chaos operator)
 OTHER_STEPS=(fmt prose lint deny clippy segments charts optimize "${WAITING_STEPS[@]}" seeds)
 LONG_STEPS=(
   clients cluster kubernetes bugs upgrade chaos-all chaos-tls alerts sasl-ssl clients-long buckets registry flink
-  upstream kubernetes-long fuzz simulation capacity soak image release containers platforms
+  upstream sqs-frameworks kubernetes-long fuzz simulation capacity soak image release containers platforms
 )
 
 is_among() { # word, list...
@@ -32,6 +32,7 @@ prerequisites_of() { # step
     release) echo "$clients bash-static busybox chromium go prometheus" ;;
     containers) echo "$clients bash-static busybox go node openssl" ;;
     buckets) echo "$clients go node" ;;
+    sqs-frameworks) echo "$clients go node php" ;;
     registry) echo "$clients busybox go mariadb openssl prometheus" ;;
     main | cluster) echo "$clients go jq kcat mkfs.xfs openssl" ;;
     clients-long) echo "$clients go jq kcat openssl prometheus" ;;

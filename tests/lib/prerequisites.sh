@@ -17,6 +17,7 @@ declare -A PACKAGES_OF=(
   [mariadb]="mariadb-server-core mariadb-client-core"
   [mkfs.xfs]=xfsprogs
   [openssl]=openssl
+  [php]="php-cli php-xml php-async-aws-sqs php-symfony-amazon-sqs-messenger php-symfony-event-dispatcher"
   [shellcheck]=shellcheck
   [valgrind]=valgrind
 )
@@ -33,6 +34,7 @@ declare -A DESCRIPTION_OF=(
   [mariadb]="the server and the client of MariaDB"
   [mvn]="Maven 3.10"
   [node]="Node.js 26 with npm"
+  [php]="PHP with AsyncAws and Symfony Messenger for SQS on its include path"
   [prometheus]="Prometheus with promtool"
   [python]="Python 3.15 or later, with its venv module"
 )
@@ -53,6 +55,10 @@ is_present() { # prerequisite
     mariadb) on_path mariadb && on_path mariadb-install-db && PATH=$PATH:/usr/sbin on_path mariadbd ;;
     mkfs.xfs) PATH=$PATH:/usr/sbin on_path mkfs.xfs ;;
     node) on_path node && on_path npm ;;
+    php)
+      php -r 'require "Symfony/Component/Messenger/Bridge/AmazonSqs/autoload.php";
+        require "Symfony/Component/EventDispatcher/autoload.php"; new SimpleXMLElement("<a/>");' >/dev/null 2>&1
+      ;;
     prometheus) on_path prometheus && on_path promtool ;;
     python) python3 -c 'import ensurepip, sys, venv; sys.exit(sys.version_info < (3, 15))' 2>/dev/null ;;
     *) on_path "$1" ;;

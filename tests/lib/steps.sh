@@ -8,12 +8,13 @@ step_prose() { install_python && "$PYTHON" tests/prose.py; }
 step_generate() { install_kafka && python3 broker/protocol/generate.py; }
 
 step_lint() {
-  install_kafka && install_testcontainers_jars || return
+  install_kafka && install_testcontainers_jars && install_sqs_jars || return
   install_node_packages tests/lint/package.json && install_python tests/lint/requirements.txt || return
   "$PYTHON" broker/protocol/generate.py --check || return
   "$PYTHON" -B -m bench.publication --check || return
   install_actionlint && "$ACTIONLINT" || return
-  "$PYTHON" tests/lint/lint.py || return
+  # The linter appends `/*` to this variable, which gives it the class path of the Java programs.
+  OTTLA_KAFKA_LIBS="$OTTLA_KAFKA_LIBS/*:$OTTLA_TEST_SQS_LIBS" "$PYTHON" tests/lint/lint.py || return
   PYTHONDONTWRITEBYTECODE=1 "$PYTHON" -m pytest -q -p no:cacheprovider tests/lint bench/publication
 }
 
