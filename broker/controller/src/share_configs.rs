@@ -3,9 +3,9 @@
 use super::topics::names;
 use super::validate_configs::invalid;
 use ottla_metadata::{Image, StaticSettings};
-use ottla_queues_core::{Filter, OffsetReset, dead_letter, declared_topics, groups_with};
+use ottla_queues_core::{Filter, OffsetReset, dead_letter, declared_topics, groups_with, is_fifo};
 use ottla_types::share::{DEAD_LETTER_TOPIC, FILTER, TOPICS, topic_names};
-use ottla_types::{ApiError, BrokerId, broker_key, is_internal_topic};
+use ottla_types::{ApiError, BrokerId, ErrorCode, broker_key, is_internal_topic};
 use std::collections::BTreeMap;
 
 const MAX_DECLARED_TOPICS: usize = 100;
@@ -23,6 +23,18 @@ pub(super) fn check(image: &Image, file: &StaticSettings, key: &str, value: &str
         (TOPICS, list) => check_declared_topics(list),
         _ => Ok(()),
     }
+}
+
+/// More partitions would move the message groups of a FIFO queue away from their order and their deduplication ids.
+pub(super) fn check_growth(image: &Image, topic: &str) -> Result<(), ApiError> {
+    let reads_it = |group| declared_topics(image, group).any(|name| name == topic);
+    let Some(queue) = groups_with(image, TOPICS).find(|group| is_fifo(image, group) && reads_it(*group))
+    else {
+        return Ok(());
+    };
+    let message =
+        format!("More partitions would break the order of the FIFO queue {queue}; create a new queue.");
+    Err(ApiError::new(ErrorCode::PolicyViolation, message))
 }
 
 fn check_declared_topics(list: &str) -> Result<(), ApiError> {

@@ -59,3 +59,27 @@ fn each_user_gets_one_result() {
     let expected = [&[ErrorCode::DuplicateResource][..], &unacceptable, &others].concat();
     assert_eq!(alter(&mut cluster(1), alterations), expected);
 }
+
+#[test]
+fn an_access_key_survives_a_snapshot_and_ends_with_the_last_credential_of_its_user() {
+    let mut controller = cluster(1);
+    let mut set_key = |user: &str, secret: &str| {
+        let secret = Some(ottla_types::security::AccessSecret(secret.into()));
+        let outcome = controller.handle(0, Request::SetAccessKey { user: user.into(), secret });
+        assert!(!format!("{outcome:?} {:?}", controller.image().access_keys()).contains("sesame"));
+        let Reply::SetAccessKey(result) = outcome.reply else { panic!() };
+        result.map_err(|error| error.code)
+    };
+    let secret = "sesame".repeat(4);
+    for (user, secret) in [("", &*secret), ("ANONYMOUS", &secret), ("a", "sesame")] {
+        assert_eq!(set_key(user, secret), Err(ErrorCode::UnacceptableCredential));
+    }
+    assert_eq!(set_key("a", &secret), Ok(()));
+    for alteration in [set("a", 1, 4096), set("a", 2, 4096), delete("a", 1)] {
+        controller.handle(0, Request::AlterScramCredentials(vec![alteration]));
+    }
+    let image = Image::from_snapshot(controller.image().to_snapshot()).unwrap();
+    assert_eq!(image.access_keys().get("a").map(|found| &found.0), Some(&secret));
+    controller.handle(0, Request::AlterScramCredentials(vec![delete("a", 2)]));
+    assert!(controller.image().access_keys().is_empty());
+}

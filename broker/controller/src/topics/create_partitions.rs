@@ -32,6 +32,7 @@ impl Controller {
             |topic| &topic.name,
             |topic, remaining| {
                 self.check_not_mirrored(&topic.name, |_| Some("partition count"))?;
+                crate::share_configs::check_growth(&draft.image, &topic.name)?;
                 self.expand_topic(&mut draft, &topic, remaining)
             },
         );

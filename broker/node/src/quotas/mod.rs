@@ -77,6 +77,13 @@ impl ClientUsage {
         })
     }
 
+    /// Records the bytes of a producer without a connection to pause, and returns the time until they are paid off.
+    pub fn record_send(&self, limit: &Limit, bytes: usize) -> u64 {
+        self.measure(QuotaKey::ProducerByteRate, limit, |rate, now_ms| {
+            rate.record(now_ms, self.window, limit.value, bytes as f64)
+        })
+    }
+
     /// The size to which a consumer's read is limited.
     pub fn max_fetch_bytes(&self, limit: &Limit) -> u64 {
         self.measure_fetch(limit, |allowance, now_ms| allowance.read_bytes(now_ms, self.window, limit.value))

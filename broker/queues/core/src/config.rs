@@ -11,6 +11,7 @@ use ottla_types::share::{
 use ottla_types::{BrokerId, TimestampMs, topic_key};
 use std::sync::Arc;
 
+pub const FIFO_SUFFIX: &str = ".fifo";
 /// A retry's time is rounded up to this fraction of its delay, so that neighbouring records share one range.
 const BACKOFF_STEPS: i64 = 32;
 /// The bounds of [`Config::max_ranges`]. A coordinator of 0.5.0 expects the lower one.
@@ -97,10 +98,20 @@ pub fn dead_letter_queue<'a>(image: &'a Image, group_id: &str) -> Option<&'a str
     declared_topics(image, queue).any(|name| name == topic).then_some(queue)
 }
 
+fn is_on(image: &Image, group_id: &str, key: &str) -> bool {
+    let own = image.config(&ConfigResource::group(group_id)).and_then(|own| own.get(key));
+    own.is_some_and(|value| value.trim().eq_ignore_ascii_case("true"))
+}
+
 #[must_use]
 pub fn is_paused(image: &Image, group_id: &str) -> bool {
-    let own = image.config(&ConfigResource::group(group_id)).and_then(|own| own.get(PAUSED));
-    own.is_some_and(|value| value.trim().eq_ignore_ascii_case("true"))
+    is_on(image, group_id, PAUSED)
+}
+
+/// Whether SQS clients see the group as a FIFO queue.
+#[must_use]
+pub fn is_fifo(image: &Image, group_id: &str) -> bool {
+    group_id.ends_with(FIFO_SUFFIX) && is_on(image, group_id, KEY_ORDER)
 }
 
 /// The groups that have their own value of a setting.

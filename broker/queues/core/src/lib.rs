@@ -25,7 +25,8 @@ mod stored;
 mod tests;
 
 pub use config::{
-    Config, OffsetReset, dead_letter_queue, declared_topics, group_value, groups_with, is_paused,
+    Config, FIFO_SUFFIX, OffsetReset, dead_letter_queue, declared_topics, group_value, groups_with, is_fifo,
+    is_paused,
 };
 pub use dead_jobs::{Candidates, DeadJobs, Vacancy};
 pub use grant::{Acquired, Decompressed, Grant, Need};

@@ -206,7 +206,10 @@ impl Settings<'_> {
         if let Ok(ttl_ms @ 1..) = value(TTL).parse::<u64>() {
             all.insert(RETENTION, ttl_ms.div_ceil(1000).to_string());
         }
-        if let Some(target) = dead_letter_queue(self.image, &queue.name) {
+        // A policy outlasts its dead-letter queue, for which the dead jobs then wait.
+        let named = value(DEAD_LETTER_QUEUE);
+        let awaited = (!named.is_empty() && named == value(DEAD_LETTER_TOPIC)).then_some(named.as_str());
+        if let Some(target) = dead_letter_queue(self.image, &queue.name).or(awaited) {
             let count = value(DELIVERY_LIMIT).parse::<i64>().unwrap_or_default();
             all.insert(
                 REDRIVE,

@@ -1,10 +1,10 @@
 //! The names, URLs and ARNs of queues. Only the name in a URL or an ARN counts, whatever its host, region and account.
 
 use crate::{Code, Error, Result};
+use ottla_queues_core::FIFO_SUFFIX;
 use percent_encoding::{AsciiSet, NON_ALPHANUMERIC, percent_decode_str, utf8_percent_encode};
 
 pub const ACCOUNT: &str = "000000000000";
-pub const FIFO_SUFFIX: &str = ".fifo";
 const MAX_NAME_BYTES: usize = 80;
 const ESCAPED: &AsciiSet = &NON_ALPHANUMERIC.remove(b'-').remove(b'.').remove(b'_');
 

@@ -208,7 +208,18 @@ impl Job {
         headers.extend(queue.is_fifo.then(|| (DEDUPLICATION_ID.to_owned(), source.as_bytes().to_vec())));
         let job =
             Self { key: record.key.map(<[u8]>::to_vec), value: record.value.map(<[u8]>::to_vec), headers };
+        if job.value.as_ref().is_none_or(|value| value.len() > queue.max_message_bytes) {
+            let reason =
+                "A message has no body or too large a one, so only `ottla queue redrive` can return it.";
+            return Err(Code::InvalidParameterValue.because(reason));
+        }
         job.check_filter(queue).map(|()| job)
+    }
+
+    #[must_use]
+    pub fn size(&self) -> usize {
+        let headers = self.headers.iter().map(|(name, value)| name.len() + value.len());
+        [&self.key, &self.value].into_iter().flatten().map(Vec::len).chain(headers).sum()
     }
 
     /// A queue would skip a job that its filter does not select, which its sender takes for delivered.

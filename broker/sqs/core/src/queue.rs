@@ -1,11 +1,11 @@
 //! A declared queue as the SQS API sees it in one image of the metadata.
 
 use crate::attributes::{CONTENT_DEDUPLICATION, DEDUPLICATION_SCOPE, DELAY, MAX_MESSAGE_BYTES, RECEIVE_WAIT};
-use crate::{Code, Result, names};
+use crate::{Code, Result};
 use ottla_metadata::{Image, StaticSettings};
 use ottla_queues_core::repeats::Scope;
-use ottla_queues_core::{Filter, Selector, declared_topics, group_value};
-use ottla_types::share::{FILTER, KEY_ORDER, LOCK_DURATION, MAX_IN_FLIGHT, VISIBILITY_TIMEOUT};
+use ottla_queues_core::{Filter, Selector, declared_topics, group_value, is_fifo};
+use ottla_types::share::{FILTER, LOCK_DURATION, MAX_IN_FLIGHT, VISIBILITY_TIMEOUT};
 use ottla_types::{TopicId, TopicIdPartition};
 use std::sync::Arc;
 
@@ -71,7 +71,7 @@ impl Queue {
             name: name.into(),
             topics,
             partitions,
-            is_fifo: name.ends_with(names::FIFO_SUFFIX) && flag(KEY_ORDER),
+            is_fifo: is_fifo(image, name),
             deduplicates_content: flag(CONTENT_DEDUPLICATION),
             deduplication_scope: if is_per_group { Scope::Key } else { Scope::Partition },
             visibility_seconds: match number(VISIBILITY_TIMEOUT) {

@@ -15,7 +15,7 @@ use ottla_sqs_core::request::{CreateQueue, Done, OfQueue};
 use ottla_sqs_core::{Code, Error, Result, names, outgoing, tags};
 use ottla_types::acl::{Operation, Resource};
 use ottla_types::jobs::{JobState, Verb};
-use ottla_types::share::{QUEUE_TOPIC_DEFAULT, TOPICS};
+use ottla_types::share::{ACCEPTS_DEAD_LETTERS, QUEUE_TOPIC_DEFAULT, TOPICS};
 use ottla_types::{ErrorCode, is_internal_topic};
 use serde_json::{Value, json};
 
@@ -36,6 +36,8 @@ async fn create_topic(admin: &Admin, name: &str, validate_only: bool) -> Result<
     let configs = vec![
         (key.to_owned(), value.to_owned()),
         ("max.message.bytes".to_owned(), MAX_BATCH_BYTES.to_string()),
+        // A redrive policy outlasts its dead-letter queue, which may be this one.
+        (ACCEPTS_DEAD_LETTERS.to_owned(), "true".to_owned()),
     ];
     let topic = NewTopic { name: name.to_owned(), partitions: Some(1), configs, ..NewTopic::default() };
     match admin.create_topics(&[topic], validate_only).await.map_err(failure)?.pop() {

@@ -45,10 +45,13 @@ impl Visit {
 
     /// Fails unless the user may know whether the queue exists.
     pub fn require_visible(&self, name: &str, queue: Option<&Queue>) -> Result<()> {
-        match self.may_see(name, queue) {
-            true => Ok(()),
-            false => self.authorize(ApiKey::Metadata, Operation::Describe, Resource::group(name)),
+        if self.may_see(name, queue) {
+            return Ok(());
         }
+        let advice =
+            "A sender needs Write on the queue's topic, and a worker Read on its group and its topics.";
+        self.authorize(ApiKey::Metadata, Operation::Describe, Resource::group(name))
+            .map_err(|error| error.code.because(format!("{} {advice}", error.message)))
     }
 
     /// A queue that seems to lack itself or its topics may just have been created through another broker.

@@ -202,30 +202,37 @@ impl Mover {
             }
         }
         for (target, messages) in by_target.into_values() {
-            self.visit.admit_send(&target).await?;
-            let results =
-                self.visit.append(&target, &Vec::from_iter(messages.iter().map(|(_, job)| job))).await?;
-            let sent = messages.iter().zip(&results).filter(|(_, result)| result.is_ok());
-            let sent: Vec<_> = sent.map(|((receipt, _), _)| *receipt).collect();
-            self.passed.retain(|receipt| !sent.contains(receipt));
-            self.task.moved += sent.len() as i64;
-            let deletions =
-                Vec::from_iter(sent.into_iter().map(|receipt| Ok((receipt, LeaseAction::Finish))));
-            self.visit
-                .change(&self.source, deletions)
-                .await?
-                .into_iter()
-                .try_for_each(|result| result.map(drop))?;
-            results.into_iter().try_for_each(|result| result.map(drop))?;
+            // The records may have been compressed.
+            let fits = messages.iter().map(|(_, job)| job.size()).sum::<usize>() <= MAX_BYTES;
+            for some in messages.chunks(if fits { messages.len() } else { 1 }) {
+                self.move_to(&target, some).await?;
+            }
         }
         Ok(true)
     }
 
+    async fn move_to(&mut self, target: &Queue, messages: &[(Receipt, Job)]) -> Result<()> {
+        self.visit.admit_send(target).await?;
+        let results = self.visit.append(target, &Vec::from_iter(messages.iter().map(|(_, job)| job))).await?;
+        let sent = messages.iter().zip(&results).filter(|(_, result)| result.is_ok());
+        let sent: Vec<_> = sent.map(|((receipt, _), _)| *receipt).collect();
+        self.passed.retain(|receipt| !sent.contains(receipt));
+        self.task.moved += sent.len() as i64;
+        let deletions = Vec::from_iter(sent.into_iter().map(|receipt| Ok((receipt, LeaseAction::Finish))));
+        let deleted = self.visit.change(&self.source, deletions).await?;
+        for error in
+            results.into_iter().filter_map(Result::err).chain(deleted.into_iter().filter_map(Result::err))
+        {
+            if error.code != Code::InvalidParameterValue {
+                return Err(error);
+            }
+            self.task.failure = Some(error.message);
+        }
+        Ok(())
+    }
+
     /// Whoever writes a letter chooses its headers, so only a queue that names this one counts as its source.
     fn route(&self, record: &RecordRef<'_>, receipt: &Receipt) -> Result<(Arc<Queue>, Job)> {
-        if record.value.is_none() {
-            return Err(Code::InvalidParameterValue.because("A dead letter has no copy of its message."));
-        }
         let image = self.visit.service.entrance.metadata.image();
         let origin = letter_header(record, "group")
             .filter(|name| dead_letter_queue(&image, name) == Some(&self.source.name));

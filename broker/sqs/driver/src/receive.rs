@@ -132,6 +132,7 @@ impl Visit {
             let is_same =
                 |queue: &Arc<Queue>| first.partitions.iter().any(|id| queue.partitions.contains(id));
             let queue = self.find(&first.name).filter(is_same).ok_or_else(Error::no_queue)?;
+            self.require_key()?;
             self.authorize_queue(ApiKey::ShareFetch, Operation::Read, &queue)?;
             let poll = Poll {
                 group: &queue.name,

@@ -2,7 +2,7 @@
 
 use crate::Service;
 use crate::listener::Connection;
-use crate::visit::Visit;
+use crate::visit::{Visit, access_secret};
 use bytes::Bytes;
 use http_body_util::Full;
 use hyper::body::{Body, Incoming};
@@ -12,7 +12,6 @@ use hyper::{Method, Request, Response};
 use ottla_metadata::feature::{LEASES, SHARE_VERSION};
 use ottla_node::network::RepeatLimit;
 use ottla_security::access_key;
-use ottla_security::sasl::FailureReason;
 use ottla_sqs_core::request::parse;
 use ottla_sqs_core::signature::Signature;
 use ottla_sqs_core::{Code, Error, Result, query};
@@ -124,8 +123,8 @@ async fn serve(
     let needs_login = service.entrance.broker.sqs.as_ref().is_none_or(|config| config.needs_login);
     let key = if needs_login { Some(Box::pin(find_key(service, connection, &parts)).await?) } else { None };
     let (mut body, memory) = read_body(service, body).await?;
-    let principal = match key {
-        Some((user, secret)) => Box::pin(log_in(service, connection, &parts, &body, &user, &secret)).await?,
+    let principal = match &key {
+        Some((user, secret)) => Box::pin(log_in(service, connection, &parts, &body, user, secret)).await?,
         None => Principal::anonymous().clone(),
     };
     if service.entrance.metadata.peek().feature(SHARE_VERSION) < LEASES {
@@ -140,7 +139,7 @@ async fn serve(
             (encoder.action, body) = (action, json.into());
         }
     }
-    let visit = Visit::new(service, &principal, connection.http.peer, parts)?;
+    let visit = Visit::new(service, &principal, key.map(|(_, secret)| secret), connection.http.peer, parts)?;
     visit.metered(dispatch(&visit, encoder, body, memory)).await
 }
 
@@ -174,13 +173,7 @@ async fn find_key(
         let signature = Signature::of(parts)?;
         user = access_key::user_of(signature.key_id);
         signature.check(parts, service.entrance.clock.wall_ms())?;
-        authenticator.access_secret(&user).map_err(|reason| match reason {
-            FailureReason::StaleMetadata => {
-                Code::ServiceUnavailable.because("This broker is cut off from its cluster.")
-            }
-            _ => Code::InvalidClientTokenId
-                .because("The access key id is unknown; see `ottla user access-key`."),
-        })
+        access_secret(service, &user)
     };
     match find() {
         Ok(secret) => Ok((user, secret)),

@@ -10,12 +10,13 @@ use ottla_node::network::ConnectionInfo;
 use ottla_node::network::delegation::SQS;
 use ottla_node::quotas::ClientUsage;
 use ottla_protocol::ApiKey;
+use ottla_security::sasl::FailureReason;
 use ottla_sqs_core::signature::Signature;
 use ottla_sqs_core::{Code, Error, Queue, Result, names};
 use ottla_types::TimestampMs;
 use ottla_types::acl::{Operation, Resource, ResourceType};
 use ottla_types::quota::QuotaKey;
-use ottla_types::security::Principal;
+use ottla_types::security::{AccessSecret, Principal};
 use std::future::poll_fn;
 use std::net::SocketAddr;
 use std::sync::Arc;
@@ -35,6 +36,8 @@ const ADMIN_TIMEOUT: Duration = Duration::from_secs(15);
 pub struct Visit {
     pub service: Arc<Service>,
     connection: Arc<ConnectionInfo>,
+    /// The secret that has signed the request.
+    secret: Option<AccessSecret>,
     limits: Option<Arc<Limits>>,
     /// The scheme and the host under which the client has reached this broker.
     origin: String,
@@ -55,11 +58,21 @@ pub fn failure(error: ClientError) -> Error {
     }
 }
 
+pub fn access_secret(service: &Service, user: &str) -> Result<AccessSecret> {
+    service.entrance.authenticator.access_secret(user).map_err(|reason| match reason {
+        FailureReason::StaleMetadata => {
+            Code::ServiceUnavailable.because("This broker is cut off from its cluster.")
+        }
+        _ => Code::InvalidClientTokenId.because("The access key id is unknown; see `ottla user access-key`."),
+    })
+}
+
 impl Visit {
     /// Takes the request's head, which would otherwise keep the connection's buffer while a poll waits.
     pub fn new(
         service: &Arc<Service>,
         principal: &Principal,
+        secret: Option<AccessSecret>,
         peer: SocketAddr,
         parts: Parts,
     ) -> Result<Self> {
@@ -71,6 +84,7 @@ impl Visit {
         Ok(Self {
             service: service.clone(),
             connection: ConnectionInfo::of_user(0, SQS, principal, peer),
+            secret,
             limits: service.entrance.metadata.client_limits(principal.name(), CLIENT_ID).map(Arc::from),
             origin: format!("{}://{host}", if is_https { "https" } else { "http" }),
             region: region.unwrap_or(DEFAULT_REGION).to_owned(),
@@ -83,6 +97,14 @@ impl Visit {
 
     pub fn now(&self) -> TimestampMs {
         self.service.entrance.clock.wall_ms()
+    }
+
+    /// A poll or a move task may outlast its key.
+    pub fn require_key(&self) -> Result<()> {
+        let Some(secret) = &self.secret else { return Ok(()) };
+        let present = access_secret(&self.service, self.connection.principal().name())?;
+        let replaced = || Code::SignatureDoesNotMatch.because("The access key has been replaced.");
+        (present == *secret).then_some(()).ok_or_else(replaced)
     }
 
     fn allows(&self, api: ApiKey, action: Action<'_>) -> bool {
@@ -133,7 +155,7 @@ impl Visit {
     pub fn charge(&self, key: QuotaKey, bytes: usize) -> u64 {
         match self.limit(key) {
             None => 0,
-            Some(limit) if key == QuotaKey::ProducerByteRate => self.usage().record_produce(limit, bytes),
+            Some(limit) if key == QuotaKey::ProducerByteRate => self.usage().record_send(limit, bytes),
             Some(limit) => self.usage().record_share_fetch(limit, bytes),
         }
     }

@@ -171,7 +171,8 @@ pub async fn page(visit: &Visit) -> Result<Page> {
     let catch_up = if status.as_ref().is_some_and(|status| status.is_paused) {
         "Paused".to_owned()
     } else {
-        or_dash(complete_lag.map(|lag| outlook(lag, &recent, group.members.len())))
+        let is_polled = rows.iter().filter_map(|row| row.jobs.due.as_ref()).any(|due| due.is_polled);
+        or_dash(complete_lag.map(|lag| outlook(lag, &recent, group.members.len() + usize::from(is_polled))))
     };
     let mut totals = vec![("Lag", or_dash(lag.map(format::number))), ("Time to catch up", catch_up)];
     let queue = is_queue.then(|| Queue {

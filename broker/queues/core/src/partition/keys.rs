@@ -1,5 +1,5 @@
 //! The order per key: of the unfinished records of a key, only the first may be delivered. A lease can take its
-//! followers along.
+//! followers along, and the first then waits until none of them is leased.
 //!
 //! Nothing is stored. A leader reads the keys from the log, from the first unfinished record up to a limit. Two keys
 //! with the same hash wait for each other, which keeps the order of both.
@@ -20,6 +20,8 @@ use std::ops::Range;
 const MEMORY_PERCENT: usize = 100;
 const GUARANTEED_RUNS: usize = 16;
 const RUN_BYTES: usize = 80;
+/// One request leases at most this many records, so the leased ones of a key are in as many of its first runs.
+const LEASED_RUNS: usize = 10;
 
 #[derive(Debug, Default)]
 pub(super) struct Keys {
@@ -45,6 +47,10 @@ impl Keys {
         let lowest =
             || self.starts_by_key.range((key, 0)..=(key, Offset::MAX)).next().map(|(_, start)| *start);
         self.running.get(&key).copied().or_else(lowest)
+    }
+
+    fn runs_of(&self, key: u64) -> impl Iterator<Item = Range<Offset>> {
+        self.starts_by_key.range((key, 0)..=(key, Offset::MAX)).map(|(_, start)| *start..self.runs[start].0)
     }
 
     /// The next unfinished record with the same key, unless a returned job of that key waits for its turn.
@@ -102,15 +108,33 @@ impl SharePartition {
         self.block_followers(&offsets);
     }
 
-    fn block_followers(&mut self, offsets: &Range<Offset>) {
+    pub(super) fn block_followers(&mut self, offsets: &Range<Offset>) {
         fail_point!("ignore-key-order", return);
-        let Some(keys) = &self.keys else { return };
-        for (run, key) in keys.overlapping(offsets) {
-            let first_follower = run.start + i64::from(keys.first_of(key) == Some(run.start));
-            for (blocked, attempts) in self.available.take(first_follower..run.end, |_| true) {
-                self.behind_key.insert(blocked, attempts);
+        for (run, key) in self.keys.iter().flat_map(|keys| keys.overlapping(offsets)).collect::<Vec<_>>() {
+            let is_first = self.give_turn(key) == Some(run.start);
+            self.block(run.start + i64::from(is_first)..run.end);
+        }
+    }
+
+    fn block(&mut self, offsets: Range<Offset>) {
+        for (blocked, attempts) in self.available.take(offsets, |_| true) {
+            self.behind_key.insert(blocked, attempts);
+        }
+    }
+
+    /// Returns the first record of a key, and lets it be delivered unless a record of that key is leased.
+    fn give_turn(&mut self, key: u64) -> Option<Offset> {
+        let keys = self.keys.as_ref()?;
+        let first = keys.first_of(key)?;
+        let is_leased = |run| self.leased.within(run).next().is_some();
+        if self.leased.records() > 0 && keys.runs_of(key).take(LEASED_RUNS).any(is_leased) {
+            self.block(first..first + 1);
+        } else {
+            for (offsets, attempts) in self.behind_key.take(first..first + 1, |_| true) {
+                self.available.insert(offsets, attempts);
             }
         }
+        Some(first)
     }
 
     /// Puts returned jobs in front of their keys, unless a job of the key is running. That one keeps its turn.
@@ -143,14 +167,7 @@ impl SharePartition {
     pub(super) fn stop_running(&mut self, offsets: &Range<Offset>) {
         let Some(keys) = self.keys.as_mut().filter(|keys| !keys.running.is_empty()) else { return };
         let freed: Vec<_> = keys.running.extract_if(.., |_, locked| offsets.contains(locked)).collect();
-        let firsts: Vec<_> = freed.into_iter().filter_map(|(key, _)| keys.first_of(key)).collect();
-        firsts.into_iter().for_each(|first| self.unblock(first));
-    }
-
-    fn unblock(&mut self, offset: Offset) {
-        for (offsets, attempts) in self.behind_key.take(offset..offset + 1, |_| true) {
-            self.available.insert(offsets, attempts);
-        }
+        freed.into_iter().for_each(|(key, _)| _ = self.give_turn(key));
     }
 
     /// Reports that the last [`Self::take_update`] is stored.
@@ -163,8 +180,7 @@ impl SharePartition {
                 keys.running.extract_if(.., |_, locked| finished.contains(locked)).map(|(key, _)| key),
             );
         }
-        let firsts: Vec<_> = changed.into_iter().filter_map(|key| keys.first_of(key)).collect();
-        firsts.into_iter().for_each(|first| self.unblock(first));
+        changed.into_iter().for_each(|key| _ = self.give_turn(key));
         self.changed();
     }
 

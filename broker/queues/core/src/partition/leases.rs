@@ -264,7 +264,8 @@ impl SharePartition {
             self.take_waiting(record.clone());
         }
         if after_ms > 0 {
-            self.begin_lease(record, count, after_ms, now);
+            self.begin_lease(record.clone(), count, after_ms, now);
+            self.block_followers(&record);
             self.store_leases();
         } else {
             self.counters.released += 1;

@@ -2,9 +2,11 @@
 
 mod delivery;
 mod jobs;
+mod leases;
 mod managed;
 mod managed_model;
 mod model;
+mod repeats;
 mod stored;
 
 use super::*;

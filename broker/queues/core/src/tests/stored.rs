@@ -84,6 +84,17 @@ fn the_formats_of_share_version_4_are_unchanged() {
 }
 
 #[test]
+fn the_format_of_a_lease_is_unchanged() {
+    let leased = RecordState::Leased { count: 2, until_ms: 9 };
+    assert_eq!(serde_json::to_string(&leased).unwrap(), r#"{"Leased":{"count":2,"until_ms":9}}"#);
+    let record =
+        Record::Update(key(), 3, Some(Update { ranges: vec![(5..7, leased)], ..Update::starting_at(5) }));
+    let (key, value) = record.encode(10);
+    assert_eq!(Record::decode(&key, value.as_deref()), Ok(record));
+    assert_eq!(format!("{:x}", value.unwrap()), "XXXX");
+}
+
+#[test]
 fn the_origin_outlasts_the_updates_that_omit_it_but_not_a_reset() {
     let mut world = World::new(config());
     (0..13).for_each(|_| world.write());
