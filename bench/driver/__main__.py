@@ -17,8 +17,8 @@ from harness import schema
 from . import (acl_scenarios, clusters, console_idle, console_lists, console_schemas, console_search, container_start,
                count_scenarios, durable, growth,
                disk_scenarios, failover_scenarios, far_partition, group_scenarios, job_scenarios, mirror_copy, mirror_promote, mirror_steady,
-               move_scenarios, queue_scenarios, rabbitmq, report, restart_scenarios, scenarios, sharing, steady_scenarios,
-               tiered_scenarios, tls_scenarios, transaction_scenarios, transaction_throughput)
+               move_scenarios, queue_scenarios, rabbitmq, report, restart_scenarios, scenarios, sharing, sqs_scenarios,
+               steady_scenarios, tiered_scenarios, tls_scenarios, transaction_scenarios, transaction_throughput)
 
 SCENARIOS = {
     **scenarios.SCENARIOS,
@@ -37,7 +37,9 @@ CONSOLE_SCENARIOS = {"console-lists": console_lists.run, "console-search": conso
 ALL |= CONSOLE_SCENARIOS | restart_scenarios.SCENARIOS | job_scenarios.SCENARIOS
 WORK_SCENARIOS = {**count_scenarios.SCENARIOS, "sharing": sharing.run, "far-partition": far_partition.run}
 ALL |= WORK_SCENARIOS | {"container-start": container_start.run} | tiered_scenarios.SCENARIOS
-ALL |= durable.SCENARIOS | {"growth": growth.run}
+ALL |= durable.SCENARIOS | {"growth": growth.run} | sqs_scenarios.SCENARIOS
+# The scenarios of the systems that take part in only a few.
+PEERS = {"rabbitmq": ("jobs-acks", "sqs-tens"), "elasticmq": ("sqs-single",)}
 FLOORS = {**scenarios.FLOORS, **steady_scenarios.FLOORS}
 OURS_ALONE = scenarios.OURS_ALONE | clusters.OURS_ALONE | steady_scenarios.OURS_ALONE | set(move_scenarios.SCENARIOS)
 OURS_ALONE |= queue_scenarios.OURS_ALONE
@@ -46,11 +48,11 @@ OURS_ALONE |= queue_scenarios.OURS_ALONE
 def arguments():
     parser = argparse.ArgumentParser(prog="bench/run", description=__doc__)
     parser.add_argument("--rounds", type=int, default=3)
-    parser.add_argument("--only", nargs="+", choices=sorted([*ALL, *steady_scenarios.LOADS, "tiered"]), help="only these scenarios")
+    parser.add_argument("--only", nargs="+", choices=sorted([*ALL, *steady_scenarios.LOADS, "sqs", "tiered"]), help="only these scenarios")
     parser.add_argument("--cluster", action="store_true", help="the scenarios of three brokers instead of those of one")
-    parser.add_argument("--systems", nargs="+", choices=["kafka", "rabbitmq", "baseline", "ottla"], help="all that apply by default")
+    parser.add_argument("--systems", nargs="+", choices=["kafka", *PEERS, "baseline", "ottla"], help="all that apply by default")
     parser.add_argument("--baseline", type=Path, metavar="PATH", help="another binary of Ottla to compare with")
-    parser.add_argument("--seconds", type=float, default=10.0, help="measured in each production load")
+    parser.add_argument("--seconds", type=float, help="measured in each production load: 10, or 4 if all scenarios are of SQS")
     parser.add_argument("--warmup-seconds", type=float, default=1.0, help="of each production load")
     parser.add_argument("--rate-scale", type=float, default=1.0, help="multiplies the rates of the production loads")
     parser.add_argument("--file-system", choices=["ext4", "xfs", "overlay"], default="ext4", help="of the slow volumes")
@@ -69,7 +71,7 @@ def arguments():
     parser.add_argument("--millions", type=float, default=8.0, help="messages of 100 B")
     parser.add_argument("--compaction-millions", type=float, default=20.0, help="keyed records of 100 B")
     parser.add_argument("--latency-seconds", type=int, default=20)
-    parser.add_argument("--jvm-warmup-seconds", type=int, default=75, help="of a steady load, before Kafka is measured")
+    parser.add_argument("--jvm-warmup-seconds", type=int, default=75, help="of a steady load, before Kafka or ElasticMQ is measured")
     parser.add_argument("--recovery-gigabytes", type=float, default=5.0)
     parser.add_argument("--commit-seconds", type=int, default=10)
     parser.add_argument("--transaction-producers", type=int, nargs="+", default=[1000, 100], help="a run for each number")
@@ -77,7 +79,7 @@ def arguments():
     parser.add_argument("--transaction-seconds", type=float, default=15.0, help="measured in each run")
     parser.add_argument("--transaction-turns", type=int, default=40, help="of one second for each kind of producer, at least 2")
     parser.add_argument("--transactional-ids", type=int, default=1_000_000, help="created before the restart")
-    parser.add_argument("--waiting-messages", type=int, default=1_000_000, help="in the second load of queue-delay")
+    parser.add_argument("--waiting-messages", type=int, default=1_000_000, help="in the second load of queue-delay and sqs-backlog")
     parser.add_argument("--prefetch", type=int, default=1, help="of each worker in jobs-order and jobs-acks")
     parser.add_argument("--mirror-gigabytes", type=float, default=1.0, help="copied in mirror-copy")
     parser.add_argument("--mirror-partitions", type=int, default=1000, help="promoted, stopped and measured for memory")
@@ -88,6 +90,11 @@ def arguments():
     parser.add_argument("--idle-seconds", type=float, default=5.0)
     parser.add_argument("--kafka-everywhere", action="store_true", help="also the scenarios that are ours alone")
     options = parser.parse_args()
+    if "sqs" in (options.only or []):
+        options.only = [*(name for name in options.only if name != "sqs"), *sqs_scenarios.SCENARIOS]
+    if options.seconds is None:
+        is_sqs = options.only and all(name in sqs_scenarios.SCENARIOS for name in options.only)
+        options.seconds = sqs_scenarios.SECONDS if is_sqs else 10.0
     if options.transaction_turns < 2:
         parser.error("--transaction-turns must be at least 2, for a standard error")
     if min(options.seconds, options.rate_scale, options.console_scale, options.tiered_scale) <= 0:
@@ -102,7 +109,7 @@ def arguments():
         options.only = [name for name in only if name != "tiered"]
         if not options.baseline:
             print("tiered-off is left out, because it needs --baseline", file=sys.stderr)
-    options.systems = options.systems or ["kafka", "rabbitmq", *(["baseline"] if options.baseline else []), "ottla"]
+    options.systems = options.systems or ["kafka", *PEERS, *(["baseline"] if options.baseline else []), "ottla"]
     planned = {system for _, _, system in plan(options)}
     if not planned:
         parser.error("none of these scenarios applies to these systems")
@@ -126,9 +133,9 @@ def plan(options):
                     continue
                 if system == "kafka" and name in OURS_ALONE and not options.kafka_everywhere:
                     continue
-                if system == "kafka" and name in ("mirror-promote", "jobs-order", "jobs-manage", *WORK_SCENARIOS):
+                if system == "kafka" and name in ("mirror-promote", "jobs-order", "jobs-manage", *WORK_SCENARIOS, *sqs_scenarios.SCENARIOS):
                     continue
-                if system == "rabbitmq" and name != "jobs-acks":
+                if system in PEERS and name not in PEERS[system]:
                     continue
                 if system != "ottla" and name in (*CONSOLE_SCENARIOS, *tiered_scenarios.SCENARIOS, "container-start", "growth"):
                     continue
@@ -145,12 +152,14 @@ def main():
     # The first request would otherwise load the schemas during a measurement.
     schema.key_of("Metadata")
     rounds, failures = {}, 0
-    floor_follows = [system for system in options.systems if system != "rabbitmq"][-1:]
+    floor_follows = [system for system in options.systems if system not in PEERS][-1:]
     for number, name, system in plan(options):
         begin = time.monotonic()
         try:
             if name not in job_scenarios.SCENARIOS:
                 job_scenarios.stop_clusters()
+            if name not in sqs_scenarios.SCENARIOS:
+                sqs_scenarios.stop_peers()
             if name != "steady":
                 steady_scenarios.stop_clusters()
             if name != "durable":
@@ -188,3 +197,4 @@ finally:
     durable.stop_clusters()
     steady_scenarios.stop_clusters()
     job_scenarios.stop_clusters()
+    sqs_scenarios.stop_peers()

@@ -12,7 +12,7 @@ from harness.brokers import Ottla, free_ports
 from harness.waiting import eventually
 from harness.wire import Wire
 
-from . import systems
+from . import sqs_api, systems
 from .group_scenarios import wait_loaded
 
 TOPICS_PER_GROUP = 10
@@ -41,9 +41,11 @@ class Console:
 
 
 @contextlib.contextmanager
-def running(folder: Path, *, enabled: bool = True, registry: str = "") -> Iterator[Console]:
+def running(folder: Path, *, enabled: bool = True, registry: str = "", sqs: bool = False) -> Iterator[Console]:
     address = f"127.0.0.1:{free_ports(1)[0]}" if enabled else ""
     settings = {"ottla.console.listener": address} | ({"ottla.schema.registry.url": registry} if registry else {})
+    if sqs:
+        settings[sqs_api.LISTENER] = f"127.0.0.1:{free_ports(1)[0]}"
     with systems.BenchOttla(settings, folder=folder) as broker:
         yield Console(broker, address)
 

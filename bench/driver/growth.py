@@ -18,7 +18,7 @@ def run(system: str, options: argparse.Namespace) -> Numbers:
     for subject, usual_size in SUBJECTS.items():
         measured = []
         for size in (usual_size, 10 * usual_size):
-            with console_broker.running(Path(systems.new_folder(system))) as console:
+            with console_broker.running(Path(systems.new_folder(system)), sqs=True) as console:
                 bench = Bench(console, size, random.Random(seed))
                 subject(bench)
                 measured.append(bench.seconds)

@@ -10,7 +10,7 @@ from harness.certificates import Authority
 from harness.waiting import eventually
 from harness.wire import Wire, create_topic
 
-from . import console_broker, console_schemas, group_scenarios, proc, systems
+from . import console_broker, console_schemas, group_scenarios, proc, sqs_api, systems
 from .growth_timing import Bench
 from .scenarios import is_cleaned, make_topic, wait_leaders
 
@@ -183,10 +183,14 @@ def _transactions(bench: Bench) -> None:
 
 
 def _queues(bench: Bench) -> None:
-    for name in bench.names("queue"):
+    names = bench.names("queue")
+    for name in names:
         bench.prepare("queue", "create", name)
     bench.ottla("queue_list", "queue", "list")
     bench.page("page_queues", "/groups")
+    address = bench.broker.settings[sqs_api.LISTENER]
+    bench.time("sqs_list", lambda: sqs_api.call(address, "ListQueues", repeats=100))
+    bench.time("sqs_find", lambda: sqs_api.call(address, "GetQueueUrl", repeats=1000, QueueName=names[-1]))
 
 
 def _jobs(bench: Bench) -> None:

@@ -40,7 +40,7 @@ def _configure(cluster: Cluster, resource: int, name: str, settings: dict[str, s
     assert answer["ErrorCode"] == 0, answer
 
 
-def _is_durable(cluster: Cluster, topic: str) -> bool:
+def is_durable(cluster: Cluster, topic: str) -> bool:
     for broker in cluster.brokers.values():
         with broker.wire() as wire:
             _, settings = describe_config(wire, TOPIC_RESOURCE, topic)
@@ -71,7 +71,7 @@ def running(system: str) -> Iterator[Cluster]:
             declare(cluster, 1, {})
             eventually(lambda: cluster.is_whole(STATE_TOPIC), 30, pause=0.25)
         _configure(cluster, TOPIC_RESOURCE, STATE_TOPIC, FLUSHED)
-        eventually(lambda: _is_durable(cluster, STATE_TOPIC), 60)
+        eventually(lambda: is_durable(cluster, STATE_TOPIC), 60)
         yield cluster
 
 
@@ -90,5 +90,5 @@ def declare(cluster: Cluster, partitions: int, overrides: dict[str, str]) -> str
         cluster.create(name, partitions, configs=FLUSHED | DELAYS)
         settings |= {"ottla.share.topics": name, "errors.deadletterqueue.topic.name": DEAD_LETTER_TOPIC}
     _configure(cluster, GROUP_RESOURCE, name, settings)
-    eventually(lambda: _is_durable(cluster, name), 60)
+    eventually(lambda: is_durable(cluster, name), 60)
     return name

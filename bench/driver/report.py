@@ -6,6 +6,8 @@ import time
 from . import proc
 from .targets import ALL_TARGETS, JOBS, MIRRORS
 
+PEERS = {"rabbitmq": "RabbitMQ", "elasticmq": "ElasticMQ"}
+
 
 def _values(rounds, system, key):
     return [row[key] for row in rounds.get(system, []) if key in row]
@@ -27,7 +29,7 @@ def _number(value):
 
 def _spread(rounds, key):
     parts = []
-    for system in ("kafka", "rabbitmq", "baseline", "ottla", "unavoidable"):
+    for system in ("kafka", "rabbitmq", "elasticmq", "baseline", "ottla", "unavoidable"):
         values = _values(rounds, system, key)
         if values:
             parts.append(f"{system} {' '.join(_number(value) for value in values)}")
@@ -37,8 +39,7 @@ def _spread(rounds, key):
 def markdown(rounds, command, commit):
     """The report. `rounds` is system -> list of measured dicts, one per round and scenario."""
     others = {"baseline": "baseline", "kafka": "Kafka 4.4.0", "unavoidable": "unavoidable"}
-    if "rabbitmq" in rounds:
-        others["rabbitmq"] = "RabbitMQ"
+    others |= {system: title for system, title in PEERS.items() if system in rounds}
     columns = ["Ottla", *others.values(), *(f"Ottla / {title.split()[0]}" for title in others.values())]
     lines = [
         "# Benchmark",
@@ -55,10 +56,10 @@ def markdown(rounds, command, commit):
     missed = judged = 0
     for target in ALL_TARGETS:
         ours, baseline, kafka, floor = (median(rounds, system, target.key) for system in ("ottla", "baseline", "kafka", "unavoidable"))
-        rabbitmq = median(rounds, "rabbitmq", target.key)
-        if all(value is None for value in (ours, kafka, baseline, rabbitmq)):
+        rabbitmq, elasticmq = (median(rounds, system, target.key) for system in PEERS)
+        if all(value is None for value in (ours, kafka, baseline, rabbitmq, elasticmq)):
             continue
-        verdict = target.missed(ours, kafka, floor, baseline, rabbitmq)
+        verdict = target.missed(ours, kafka, floor, baseline, rabbitmq, elasticmq)
         judged, missed = judged + (verdict is not None), missed + (verdict is True)
         theirs = [median(rounds, system, target.key) for system in others]
         ratios = [ours / other if ours is not None and other else None for other in theirs]

@@ -5,7 +5,7 @@ from dataclasses import dataclass
 
 @dataclass(frozen=True)
 class Target:
-    """A measurement and its limits: absolute, or as a ratio to Kafka, RabbitMQ, the lower bound or the baseline build.
+    """A measurement and its limits: absolute, or as a ratio to another system, the lower bound or the baseline build.
 
     `better` is the desirable direction. A ratio is Ottla's value divided by the other system's."""
 
@@ -19,6 +19,7 @@ class Target:
     to_unavoidable: float | None = None
     to_baseline: float | None = None
     to_rabbitmq: float | None = None
+    to_elasticmq: float | None = None
 
     def text(self):
         """The target in words."""
@@ -34,9 +35,11 @@ class Target:
             parts.append(f"{sign} {self.to_baseline:g} x baseline")
         if self.to_rabbitmq is not None:
             parts.append(f"{sign} {self.to_rabbitmq:g} x RabbitMQ")
+        if self.to_elasticmq is not None:
+            parts.append(f"{sign} {self.to_elasticmq:g} x ElasticMQ")
         return ", ".join(parts) or "-"
 
-    def missed(self, ours, kafka, floor, baseline, rabbitmq):
+    def missed(self, ours, kafka, floor, baseline, rabbitmq, elasticmq):
         """Whether a limit is missed; None when nothing could be judged."""
         if ours is None:
             return None
@@ -49,6 +52,8 @@ class Target:
             checks.append((ours / baseline, self.to_baseline))
         if rabbitmq and self.to_rabbitmq is not None:
             checks.append((ours / rabbitmq, self.to_rabbitmq))
+        if elasticmq and self.to_elasticmq is not None:
+            checks.append((ours / elasticmq, self.to_elasticmq))
         judged = [(value, limit) for value, limit in checks if limit is not None]
         if not judged:
             return None
@@ -355,6 +360,26 @@ JOBS = [
     production_target("jobs-manage", "delayed_purge_s", "purge of a million delayed jobs", "s", limit=1),
 ]
 
+SQS = [
+    production_target("sqs-tens", "per_s", "rate", "jobs/s", "higher", to_rabbitmq=2),
+    production_target("sqs-tens", "per_cpu_s", "jobs per CPU second", better="higher"),
+    production_target("sqs-single", "per_s", "rate", "jobs/s", "higher"),
+    production_target("sqs-single", "per_cpu_s", "jobs per CPU second", better="higher", to_elasticmq=1),
+    production_target("sqs-single", "compiler_share", "share of the JVM's compiler in its CPU"),
+    production_target("sqs-latency", "poll_p99_ms", "p99 of a long poll", "ms"),
+    production_target("sqs-latency", "share_p99_ms", "p99 of a share consumer", "ms"),
+    production_target("sqs-latency", "ratio", "ratio of the two", limit=2),
+    *(
+        production_target(scenario, key, title.format(many), unit, **limits)
+        for scenario, many in (("sqs-polls", "10,000 waiting polls"), ("sqs-backlog", "a million waiting jobs"))
+        for key, title, unit, limits in (
+            ("many_peak_mib", "peak memory of a broker with {}", "MiB", {"limit": 512}),
+            ("many_cpu_us", "CPU of a job with {}", "us", {}),
+            ("ratio", "that CPU to the one with few", "", {"limit": 1.1}),
+        )
+    ),
+]
+
 MIRRORS = [
     production_target("mirror-copy", "mb_per_s", "rate, one replica", "MB/s", "higher"),
     production_target("mirror-copy", "follower_mb_per_s", "rate of a new follower", "MB/s", "higher"),
@@ -515,7 +540,7 @@ GROWTH_OPERATIONS = (
     "start_after_kill", "classic_join", "acl_add", "acl_list", "user_create", "user_list", "scram_logins",
     "tls_handshakes", "transactions", "transaction_list", "queue_list", "page_queues", "produce_delayed",
     "queue_describe", "queue_jobs", "queue_purge", "backup", "backup_verify", "undelete", "consume_bucket",
-    "mirror_copy", "mirror_verify",
+    "mirror_copy", "mirror_verify", "sqs_list", "sqs_find",
 )
 GROWTH = [
     *(
@@ -533,5 +558,6 @@ GROWTH = [
 ]
 
 ALL_TARGETS = [
-    *SINGLE, *CLUSTER, *PRODUCTION, *DURABLE, *GROWTH, *WORK, *QUEUES, *JOBS, *MIRRORS, *TIERED, *CONSOLE, *CONTAINERS
+    *SINGLE, *CLUSTER, *PRODUCTION, *DURABLE, *GROWTH, *WORK, *QUEUES, *JOBS, *SQS, *MIRRORS, *TIERED, *CONSOLE,
+    *CONTAINERS,
 ]

@@ -23,6 +23,7 @@ RUNS = {
     "light": "--only live services --rate-scale 0.2 --reuse-clusters --jvm-warmup-seconds 240 --no-unavoidable",
     "failover": "--only kill-leader cluster-restart --systems ottla",
     "queues": "--only jobs-acks jobs-order jobs-workers --seconds 4",
+    "sqs": "--only sqs",
     "small": "--only services --systems ottla --seconds 5",
     "disks": "--only backfill-tls live-copy live-plain-reads --systems ottla --seconds 5",
     "mirror": "--only mirror-copy --systems ottla",
@@ -93,4 +94,4 @@ def _machine() -> str:
 
 def _peers() -> str:
     java = _output("java", "--version").split()[1]
-    return f"Apache Kafka 4.4.0 on Java {java}, and RabbitMQ 4.2.5"
+    return f"Apache Kafka 4.4.0 and ElasticMQ 1.7.1 on Java {java}, and RabbitMQ 4.2.5"

@@ -18,7 +18,7 @@ type job []byte
 func (j job) key() uint32      { return binary.BigEndian.Uint32(j) }
 func (j job) sequence() uint32 { return binary.BigEndian.Uint32(j[4:]) }
 
-// A jobQueue is one partition with its share group, or one quorum queue.
+// A jobQueue is one partition with its share group, one quorum queue, or one queue of SQS.
 type jobQueue interface {
 	// publish returns when the brokers have confirmed all jobs.
 	publish(jobs []job)

@@ -8,11 +8,11 @@ import (
 	amqp "github.com/rabbitmq/amqp091-go"
 )
 
-// A quorumQueue has three replicas in RabbitMQ. All clients connect to the node that declares and thus leads it.
+// A quorumQueue has three replicas in RabbitMQ. The first node of -bootstrap declares and thus leads it.
 type quorumQueue struct{ publisher *amqp.Channel }
 
 func openChannel(config amqp.Config) *amqp.Channel {
-	connection := must(amqp.DialConfig("amqp://"+*bootstrap, config))
+	connection := must(amqp.DialConfig("amqp://"+nextAddress(), config))
 	return must(connection.Channel())
 }
 

@@ -17,7 +17,7 @@ import (
 )
 
 var (
-	mode        = flag.String("mode", "steady", "steady: produce at a rate and consume; fill: write -records; backfill: reread; touch: write to each partition once, after a line of input; queue, delay: a share group on an existing, empty topic; jobs: workers on one partition or quorum queue; workers: share consumers with default settings; relay: delay the requests to an object store; download: get objects")
+	mode        = flag.String("mode", "steady", "steady: produce at a rate and consume; fill: write -records; backfill: reread; touch: write to each partition once, after a line of input; queue, delay: a share group on an existing, empty topic; jobs: workers on one partition or quorum queue; cycle: senders and workers on an empty queue; workers: share consumers with default settings; relay: delay the requests to an object store; download: get objects")
 	bootstrap   = flag.String("bootstrap", "", "comma-separated addresses of brokers, or the address of an object store (required)")
 	copyAt      = flag.String("copy-at", "", "brokers with a copy of the topic, where steady consumes and measures the lag")
 	gated       = flag.Bool("gated", false, "steady measures from one line of input to the next, which must arrive within -seconds")
@@ -35,13 +35,15 @@ var (
 	timeout     = flag.Duration("timeout", 2*time.Minute, "longest wait for the set-up, and for outstanding records")
 	eager       = flag.Bool("eager-retries", false, "retry and refresh metadata after 10 ms, to measure a failover")
 	work        = flag.Duration("work", 0, "time that a consumer of queue, jobs or workers spends on a record")
-	confirmEach = flag.Bool("confirm-each", false, "in a share group of queue or jobs, wait for the confirmation of each acknowledgement")
-	waiting     = flag.Int("waiting", 0, "messages that delay first schedules for an hour later or more")
-	prefetch    = flag.Int("prefetch", 1, "records that a worker of jobs holds at a time")
+	confirmEach = flag.Bool("confirm-each", false, "in a share group of queue, jobs or cycle, wait for the confirmation of each acknowledgement")
+	waiting     = flag.Int("waiting", 0, "messages that delay first schedules for an hour later or more, or the backlog of cycle")
+	prefetch    = flag.Int("prefetch", 1, "records that a worker of jobs or cycle holds at a time, and that a sender of cycle sends at a time")
 	keys        = flag.Int("keys", 0, "random keys in jobs, whose order is then checked")
 	refillStep  = flag.Int64("refill-records", 100, "fewest records that jobs adds to its backlog at a time")
 	compress    = flag.Bool("zstd", false, "in jobs, produce compressed batches of up to 1 MB")
-	useAMQP     = flag.Bool("amqp", false, "in jobs, -bootstrap is one node of RabbitMQ")
+	useAMQP     = flag.Bool("amqp", false, "in jobs and cycle, -bootstrap has nodes of RabbitMQ")
+	useSQS      = flag.Bool("sqs", false, "in cycle, -bootstrap has SQS listeners that need no signature")
+	paced       = flag.Bool("paced", false, "cycle sends at -rate and measures the latency, instead of running at its highest rate")
 	holdBack    = flag.Duration("request-delay", 0, "time that relay adds to each request")
 	hostHeader  = flag.String("host-header", "", "host for which the paths of download are signed")
 	pids        = flag.String("pids", "", "comma-separated ids of the processes whose CPU is reported as cores")
@@ -50,7 +52,7 @@ var (
 func main() {
 	log.SetFlags(0)
 	flag.Parse()
-	run := map[string]func(){"steady": steady, "fill": fill, "backfill": backfill, "touch": touch, "queue": queue, "delay": delay, "jobs": jobs, "workers": workers, "relay": relay, "download": download}[*mode]
+	run := map[string]func(){"steady": steady, "fill": fill, "backfill": backfill, "touch": touch, "queue": queue, "delay": delay, "jobs": jobs, "cycle": cycle, "workers": workers, "relay": relay, "download": download}[*mode]
 	switch {
 	case run == nil || *bootstrap == "" || flag.NArg() > 0:
 		flag.Usage()
