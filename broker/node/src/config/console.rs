@@ -83,7 +83,7 @@ impl BrokerConfig {
     }
 }
 
-pub(super) fn is_secured(broker: &BrokerConfig) -> bool {
+fn is_secured(broker: &BrokerConfig) -> bool {
     broker.authorizer.is_some()
         || broker.client_listeners().into_iter().any(|name| broker.authenticates(name))
 }

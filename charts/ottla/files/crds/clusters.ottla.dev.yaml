@@ -4413,7 +4413,7 @@ spec:
                 nullable: true
                 properties:
                   networkPolicyPeers:
-                    description: The sources from which the NetworkPolicy allows connections. An empty list allows any source. The default is any source if the Cluster has `authorization` or a listener with a login, and otherwise its own namespace.
+                    description: The sources from which the NetworkPolicy allows connections. An empty list allows any source. The default is the Cluster's namespace.
                     items:
                       description: NetworkPolicyPeer describes a peer to allow traffic to/from. Only certain combinations of fields are allowed
                       properties:

@@ -48,7 +48,7 @@ pub(super) async fn apply_supporting(
     let listeners = json!([spec.listeners, plan.external, plan.certificate, plan.ca_bundle, plan.holds_pods]);
     let budgets = objects::disruption_budgets(cluster);
     let account = objects::service_account(cluster);
-    let web = json!([spec.console, spec.sqs, spec.has_logins()]);
+    let web = json!([spec.console, spec.sqs]);
     let hash = objects::stable_hash(
         json!([account, config, web, spec.services, spec.network_policy, budgets, listeners])
             .to_string()

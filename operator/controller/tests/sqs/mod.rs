@@ -34,11 +34,11 @@ async fn a_plaintext_cluster_serves_its_own_namespace_and_returns_to_its_previou
 #[tokio::test]
 async fn https_follows_the_listeners_unless_the_spec_chooses() {
     let scram = json!([{"name": "tls", "port": 9093, "authentication": {"type": "scram"}}]);
-    for (spec, scheme, has_logins) in [
-        (json!({"listeners": scram, "sqs": {}}), "https", true),
-        (json!({"listeners": scram, "sqs": {"tls": false}}), "http", true),
-        (json!({"listeners": [{"name": "tls", "port": 9093}], "sqs": {}}), "https", false),
-        (json!({"sqs": {"tls": true}}), "https", false),
+    for (spec, scheme) in [
+        (json!({"listeners": scram, "sqs": {}}), "https"),
+        (json!({"listeners": scram, "sqs": {"tls": false}}), "http"),
+        (json!({"listeners": [{"name": "tls", "port": 9093}], "sqs": {}}), "https"),
+        (json!({"sqs": {"tls": true}}), "https"),
     ] {
         let fixture = fixture();
         let get = |path| fixture.kubernetes.get(path).unwrap();
@@ -52,7 +52,7 @@ async fn https_follows_the_listeners_unless_the_spec_chooses() {
             get(BUNDLE)["data"]["sqs.ca.crt"].is_string(),
         ];
         assert_eq!(traces, [scheme == "https"; 3], "{spec}");
-        assert_eq!(sources(&fixture).is_null(), has_logins, "{spec}");
+        assert_eq!(sources(&fixture), json!([{"podSelector": {}}]), "{spec}");
     }
 }
 

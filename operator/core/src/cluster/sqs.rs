@@ -12,7 +12,7 @@ pub struct Sqs {
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub tls: Option<bool>,
     /// The sources from which the NetworkPolicy allows connections. An empty list allows any source. The default is
-    /// any source if the Cluster has `authorization` or a listener with a login, and otherwise its own namespace.
+    /// the Cluster's namespace.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(length(max = 100))]
     pub network_policy_peers: Option<Vec<NetworkPolicyPeer>>,

@@ -67,10 +67,9 @@ impl<'a> Sources<'a> {
         peers.map_or_else(|| Self::without_login(cluster), Self::named)
     }
 
-    /// No Cluster had this port before the rule.
-    pub(crate) fn of_sqs(cluster: &Cluster, sqs: &'a Sqs) -> Self {
-        let default = if cluster.spec.has_logins() { Self::Any } else { Self::OwnNamespace };
-        sqs.network_policy_peers.as_deref().map_or(default, Self::named)
+    /// Logins in the spec do not open this port, because the brokers ask for keys only after their restart.
+    pub(crate) fn of_sqs(sqs: &'a Sqs) -> Self {
+        sqs.network_policy_peers.as_deref().map_or(Self::OwnNamespace, Self::named)
     }
 
     fn without_login(cluster: &Cluster) -> Self {

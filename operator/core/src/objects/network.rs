@@ -125,7 +125,7 @@ pub fn network_policy(cluster: &Cluster, operator_namespace: &str) -> NetworkPol
     if let Some(console) = &cluster.spec.console {
         rules.push(rule(names::CONSOLE_PORT, Sources::named(&console.network_policy_peers)));
     }
-    rules.extend(cluster.spec.sqs.iter().map(|sqs| rule(names::SQS_PORT, Sources::of_sqs(cluster, sqs))));
+    rules.extend(cluster.spec.sqs.iter().map(|sqs| rule(names::SQS_PORT, Sources::of_sqs(sqs))));
     NetworkPolicy {
         metadata: meta(cluster, names::stateful_set(&name)),
         spec: Some(NetworkPolicySpec {
