@@ -57,6 +57,9 @@ def _launch(stack: contextlib.ExitStack, name: str, folder: Path, shared: dict[s
     address = f"127.0.0.1:{amqp_port}"
     settings = [f"listeners.tcp.1 = {address}", "cluster_formation.peer_discovery_backend = classic_config"]
     settings += [f"cluster_formation.classic_config.nodes.{number} = {peer}" for number, peer in enumerate(NAMES, 1)]
+    if name == NAMES[0]:
+        # The first node would otherwise wait two minutes for the others.
+        settings.append("cluster_formation.discovery_retry_limit = 1")
     folder.mkdir()
     (folder / "rabbitmq.conf").write_text("\n".join(settings) + "\n")
     environment = shared | {
