@@ -416,7 +416,7 @@ class History:
         self.is_fifo, self.kind = is_fifo(sides[OTTLA].queue), kind
 
     def call(self, method, *arguments):
-        print(method, f"{arguments!r:.400}")
+        print(method, f"{arguments!r}".replace(TEXTS[-1], "long ..."))
         results = {server: outcome(getattr(side, method), *arguments) for server, side in self.sides.items()}
         for oracle in results.keys() - {OTTLA}:
             assert results[OTTLA] == results[oracle], f"{method} differs from {oracle}"
@@ -444,6 +444,9 @@ class History:
         if self.kind == "dead letters":
             # The reference leaves open when a message moves. Ottla does so at once, and the others in a receive.
             weights |= {"counts": 0, "purge": 0}
+        if self.kind == "duplicates":
+            # The reference keeps an id after its message is deleted. ElasticMQ forgets all ids in a purge.
+            weights["purge"] = 0
         if held:
             weights |= {"delete": 3, "delete_batch": 1, "hide": 4, "hide_batch": 2}
         match self.random.choices(list(weights), list(weights.values()))[0]:
