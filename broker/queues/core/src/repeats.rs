@@ -12,6 +12,7 @@ use ottla_types::share::DEAD_LETTER_HEADER_PREFIX;
 use ottla_types::{ApiError, ErrorCode, Offset, TimestampMs, Uuid};
 use serde::{Deserialize, Serialize};
 use siphasher::sip128::{Hasher128, SipHasher};
+use std::collections::btree_map::Entry;
 use std::collections::{BTreeMap, VecDeque};
 use std::hash::Hash;
 use std::ops::Range;
@@ -142,8 +143,8 @@ impl RecentIds {
     }
 
     fn insert(&mut self, hash: u128, placed: Placed, at: TimestampMs) {
-        if !self.by_hash.contains_key(&hash) {
-            self.by_hash.insert(hash, placed);
+        if let Entry::Vacant(entry) = self.by_hash.entry(hash) {
+            entry.insert(placed);
             self.by_age.push_back((at, hash));
         }
     }

@@ -241,17 +241,8 @@ impl Broker {
         backup::before_start(&services).await;
         gate.open(services.clone(), health);
         services.dir_mover.resume();
-        Ok(Self {
-            services,
-            lifecycle,
-            peers: base.peers,
-            fetchers,
-            background,
-            node,
-            server,
-            http,
-            stop_sqs: Mutex::default(),
-        })
+        let (peers, stop_sqs) = (base.peers, Mutex::default());
+        Ok(Self { services, lifecycle, peers, fetchers, background, node, server, http, stop_sqs })
     }
 
     /// Runs the broker that `starting` yields until a fatal error or until `stop` is notified. The first

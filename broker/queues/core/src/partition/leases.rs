@@ -77,14 +77,23 @@ impl SharePartition {
         self.admit_due(limits.max_records as usize, now.wall_ms);
         if limits.takes_followers {
             self.look_ahead(&mut Metered::new(log), now.wall_ms);
+            if self.has_lease_of_unknown_key() {
+                return grant;
+            }
         }
         let filled = self.fill_leases(&mut grant, limits, &mut Metered::new(log), now);
         self.end_attempt(&grant, filled, now);
         grant
     }
 
+    /// A new leader cannot tell yet which key such a lease holds back.
+    fn has_lease_of_unknown_key(&self) -> bool {
+        self.leased.first_from(self.deliverable_end()).is_some() && self.has_room_for_keys()
+    }
+
     fn look_ahead(&mut self, log: &mut Metered<'_, impl Log>, now: TimestampMs) {
-        while self.available.records() + self.behind_key.records() < LOOK_AHEAD_RECORDS
+        while (self.available.records() + self.behind_key.records() < LOOK_AHEAD_RECORDS
+            || self.has_lease_of_unknown_key())
             && log.bytes < STEP_BYTES
             && self.advance(log, now).is_ok()
         {}

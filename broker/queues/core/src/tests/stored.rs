@@ -91,7 +91,10 @@ fn the_format_of_a_lease_is_unchanged() {
         Record::Update(key(), 3, Some(Update { ranges: vec![(5..7, leased)], ..Update::starting_at(5) }));
     let (key, value) = record.encode(10);
     assert_eq!(Record::decode(&key, value.as_deref()), Ok(record));
-    assert_eq!(format!("{:x}", value.unwrap()), "XXXX");
+    assert_eq!(
+        format!("{:x}", value.unwrap()),
+        "000000000000ffffffff00000000000000050200000000000000050000000000000006010002016408000000000000000900"
+    );
 }
 
 #[test]
