@@ -13,8 +13,7 @@ step_lint() {
   "$PYTHON" broker/protocol/generate.py --check || return
   "$PYTHON" -B -m bench.publication --check || return
   install_actionlint && "$ACTIONLINT" || return
-  # The linter appends `/*` to this variable, which gives it the class path of the Java programs.
-  OTTLA_KAFKA_LIBS="$OTTLA_KAFKA_LIBS/*:$OTTLA_TEST_SQS_LIBS" "$PYTHON" tests/lint/lint.py || return
+  "$PYTHON" tests/lint/lint.py || return
   PYTHONDONTWRITEBYTECODE=1 "$PYTHON" -m pytest -q -p no:cacheprovider tests/lint bench/publication
 }
 

@@ -78,7 +78,8 @@ def commands(files: dict[str | None, list[Path]], scratch: str) -> Iterator[Comm
         yield ["sh", "-c", 'gofmt "$1" | diff -u "$1" -', "gofmt", path]
     for path in files.get("java", []):
         # The older sources that it refers to are compiled first, so that only its own warnings count.
-        libraries = "OTTLA_TEST_CONTAINERS_LIBS" if "containers" in path.parts else "OTTLA_KAFKA_LIBS"
+        own = (f"OTTLA_TEST_{folder.upper()}_LIBS" for folder in ("containers", "sqs") if folder in path.parts)
+        libraries = next(own, "OTTLA_KAFKA_LIBS")
         javac: Command = ["javac", "-d", scratch, "-cp", f"{scratch}:{os.environ.get(libraries, scratch)}/*"]
         javac += QUICK_JVM
         if "flink" not in path.parts:

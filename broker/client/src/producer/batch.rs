@@ -300,7 +300,7 @@ mod tests {
         let buffer = std::sync::Arc::new(tokio::sync::Semaphore::new(1)).try_acquire_owned().unwrap();
         let record = OutgoingRecord { value: Some("x".into()), ..OutgoingRecord::default() };
         queue.bytes = record.bytes();
-        queue.waiting.push_back(Pending { bytes: queue.bytes, record, outcome, _buffer: buffer });
+        queue.waiting.push_back(Box::new(Pending { bytes: queue.bytes, record, outcome, _buffer: buffer }));
         let options = ProducerOptions { linger: Duration::ZERO, ..ProducerOptions::default() };
         let batch = build(&mut queue, &options, Some((9, 3))).unwrap();
         let header = ottla_records::BatchHeader::parse(&batch.bytes).unwrap();

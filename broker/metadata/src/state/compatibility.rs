@@ -255,7 +255,9 @@ fn the_bytes_of_level_10_are_still_read_and_written() {
         coordinator_objects: Some(CoordinatorObjects { names: vec!["o".into()] }),
         ..BucketClaim::default()
     };
-    let records = [Cluster { cluster_id: "c".into(), backs_up: true }.into(), tier.into(), claim.into()];
+    let key = AccessKey { user: "u".into(), secret: Some("s".into()) };
+    let cluster = Cluster { cluster_id: "c".into(), backs_up: true };
+    let records = [cluster.into(), tier.into(), claim.into(), key.into()];
     assert_eq!(decode(Bytes::from_static(LEVELS[9])).unwrap(), records);
     assert_eq!(encode(&records), LEVELS[9]);
 }
