@@ -4,7 +4,7 @@ import dataclasses
 
 from .results import Figure
 
-SYSTEMS = {"ottla": "Ottla", "kafka": "Kafka", "rabbitmq": "RabbitMQ"}
+SYSTEMS = {"ottla": "Ottla", "kafka": "Kafka", "rabbitmq": "RabbitMQ", "elasticmq": "ElasticMQ"}
 
 START = Figure("Start to the first response", "start", "start_ms", "ms")
 IDLE_MEMORY = Figure("Idle memory", "start", "idle_mb", "MB")
@@ -34,6 +34,12 @@ QUEUES = [
     Figure("The same load, for each CPU second", "queues", "jobs_acks_per_cpu_s", "jobs"),
     Figure("6 Java workers, 100 ms of work, one busy partition", "queues", "jobs_workers_java_6_per_s", "jobs/s"),
     Figure("100 workers, 10 ms of work, order per key", "queues", "jobs_order_100_per_s", "jobs/s"),
+]
+SQS = [
+    Figure("Jobs in tens", "sqs", "sqs_tens_per_s", "jobs/s"),
+    Figure("Jobs in tens, for each CPU second", "sqs", "sqs_tens_per_cpu_s", "jobs"),
+    Figure("Single jobs", "sqs", "sqs_single_per_s", "jobs/s"),
+    Figure("Single jobs, for each CPU second", "sqs", "sqs_single_per_cpu_s", "jobs"),
 ]
 
 DURABLE = [
@@ -181,6 +187,23 @@ BACKUP: list[Compared] = [
         Reference("without the backup", "tiered_backup_live_off_p99_ms"),
     ),
 ]
+SQS_WAITING: list[Compared] = [
+    *(
+        (
+            Figure(f"From a send to a waiting poll, {quantile}", "sqs", f"sqs_latency_poll_{quantile}_ms", "ms"),
+            Reference("to a share consumer", f"sqs_latency_share_{quantile}_ms"),
+        )
+        for quantile in ("p50", "p99")
+    ),
+    *(
+        (Figure(f"{many}, {what}", "sqs", f"sqs_{load}_many_{key}", unit), Reference(few, f"sqs_{load}_few_{key}"))
+        for load, many, few in (
+            ("polls", "10,000 waiting polls", "with 30"),
+            ("backlog", "A million waiting jobs", "without them"),
+        )
+        for what, key, unit in (("CPU for a job", "cpu_us", "\N{MICRO SIGN}s"), ("memory", "peak_mib", "MiB"))
+    ),
+]
 
 # The tables of the manual's page, by the names of their marks.
 BESIDE_PEERS = {
@@ -189,9 +212,11 @@ BESIDE_PEERS = {
     "durable": DURABLE,
     "durable-peak": DURABLE_PEAK,
     "queues": QUEUES,
+    "sqs": SQS,
 }
 BESIDE_REFERENCES = {
     "durable-costs": DURABLE_COSTS,
+    "sqs-waiting": SQS_WAITING,
     "tiered": TIERED,
     "backup": BACKUP,
     "commands": COMMANDS,
@@ -203,6 +228,7 @@ SECTIONS = {
     "Three brokers": ["three-brokers"],
     "Waiting for the disk": ["durable", "durable-peak", "durable-costs"],
     "Queues": ["queues"],
+    "The SQS API": ["sqs", "sqs-waiting"],
     "Tiered storage": ["tiered"],
     "The backup": ["backup"],
     "The CLI and the console": ["commands"],
