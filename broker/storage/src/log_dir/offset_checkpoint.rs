@@ -6,7 +6,7 @@ use crate::disk::Disk;
 use crate::error::DiskError;
 use ottla_types::{Offset, TopicPartition};
 use parking_lot::Mutex;
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::path::PathBuf;
 
 #[derive(Debug)]
@@ -14,18 +14,28 @@ pub(super) struct OffsetCheckpoint {
     /// `None` keeps the checkpoint in memory only.
     path: Option<PathBuf>,
     state: Mutex<State>,
+    /// Saves take turns.
+    saving: Mutex<()>,
 }
 
 #[derive(Debug)]
 struct State {
     offsets: BTreeMap<TopicPartition, Offset>,
-    /// Counts single-partition updates, so that a concurrent `save` cannot undo one with stale offsets.
-    changed: u64,
+    /// The partitions that were updated while a `save` collects its offsets, which may be stale for them.
+    updated: Option<BTreeSet<TopicPartition>>,
+}
+
+impl State {
+    fn note_update(&mut self, partition: &TopicPartition) {
+        if let Some(updated) = &mut self.updated {
+            updated.insert(partition.clone());
+        }
+    }
 }
 
 impl OffsetCheckpoint {
     pub(super) fn new(path: Option<PathBuf>, offsets: BTreeMap<TopicPartition, Offset>) -> Self {
-        Self { path, state: Mutex::new(State { offsets, changed: 0 }) }
+        Self { path, state: Mutex::new(State { offsets, updated: None }), saving: Mutex::new(()) }
     }
 
     pub(super) fn get(&self, partition: &TopicPartition) -> Option<Offset> {
@@ -40,7 +50,7 @@ impl OffsetCheckpoint {
         offset: Offset,
     ) -> Result<(), DiskError> {
         let mut state = self.state.lock();
-        state.changed += 1;
+        state.note_update(partition);
         if state.offsets.get(partition) == Some(&offset) {
             return Ok(());
         }
@@ -55,7 +65,7 @@ impl OffsetCheckpoint {
         offset: Offset,
     ) -> Result<(), DiskError> {
         let mut state = self.state.lock();
-        state.changed += 1;
+        state.note_update(partition);
         if state.offsets.get(partition).is_none_or(|&recorded| recorded <= offset) {
             return Ok(());
         }
@@ -87,19 +97,21 @@ impl OffsetCheckpoint {
         disk: &dyn Disk,
         collect: impl Fn() -> BTreeMap<TopicPartition, Offset>,
     ) -> Result<(), DiskError> {
-        loop {
-            let changed = self.state.lock().changed;
-            let current = collect();
-            let mut state = self.state.lock();
-            if state.changed != changed {
-                continue;
-            }
-            if state.offsets != current {
-                self.write(disk, &current)?;
-                state.offsets = current;
-            }
-            return Ok(());
+        let _turn = self.saving.lock();
+        self.state.lock().updated = Some(BTreeSet::new());
+        let mut current = collect();
+        let mut state = self.state.lock();
+        for partition in state.updated.take().unwrap_or_default() {
+            match state.offsets.get(&partition) {
+                Some(&recorded) => current.insert(partition, recorded),
+                None => current.remove(&partition),
+            };
         }
+        if state.offsets != current {
+            self.write(disk, &current)?;
+            state.offsets = current;
+        }
+        Ok(())
     }
 
     fn write(&self, disk: &dyn Disk, offsets: &BTreeMap<TopicPartition, Offset>) -> Result<(), DiskError> {
@@ -107,5 +119,28 @@ impl OffsetCheckpoint {
             Some(path) => replace_file(disk, path, format_offsets(offsets).as_bytes(), Durability::Synced),
             None => Ok(()),
         }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::disk::FsDisk;
+
+    #[test]
+    fn a_save_neither_undoes_nor_waits_for_the_updates_that_it_overlaps() {
+        let [truncated, deleted, other] = [0, 1, 2].map(|index| TopicPartition::new("t", index));
+        let all_at =
+            |offset| [&truncated, &deleted, &other].map(|partition| (partition.clone(), offset)).into();
+        let checkpoint = OffsetCheckpoint::new(None, all_at(5));
+        let collect = || {
+            checkpoint.lower(&FsDisk, &truncated, 3).unwrap();
+            checkpoint.lower(&FsDisk, &deleted, 0).unwrap();
+            all_at(9)
+        };
+        checkpoint.save(&FsDisk, collect).unwrap();
+        assert_eq!([&truncated, &deleted, &other].map(|it| checkpoint.get(it)), [Some(3), None, Some(9)]);
+        checkpoint.save(&FsDisk, || all_at(9)).unwrap();
+        assert_eq!(checkpoint.get(&truncated), Some(9));
     }
 }
