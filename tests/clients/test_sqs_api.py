@@ -63,6 +63,11 @@ def curl(server, *arguments):
     return int(status), "\n".join(body)
 
 
+def metrics(server):
+    with urllib.request.urlopen(f"{server.http}/metrics") as response:
+        return response.read().decode()
+
+
 def fail_all(queue, attempts):
     for _ in range(attempts):
         queue.hide(queue.take(), 0)
@@ -228,6 +233,24 @@ def test_dead_jobs_wait_for_a_deleted_dead_letter_queue(api, linked):
     assert Queue.create(api, dead.name).take()["Body"] == "a"
 
 
+def test_removing_a_policy_returns_the_jobs_that_wait_for_its_queue(linked):
+    queue, dead = linked
+    dead.delete_queue()
+    queue.send("a")
+    fail_all(queue, 2)
+    queue.set_queue_attributes(Attributes={"RedrivePolicy": ""})
+    assert receive_count(queue.take()) == 3
+
+
+def test_the_backlog_of_a_deleted_queue_leaves_no_letter(api, server, linked):
+    queue, dead = linked
+    queue.send("a")
+    eventually(lambda: re.search(rf'group="{queue.name}",.*state="available".* 1\n', metrics(server)), 60, pause=0.5)
+    queue.delete_queue()
+    Queue.create(api, queue.name, RedrivePolicy=dead.policy(2))
+    assert dead.receive(wait=8) == []
+
+
 def test_a_move_passes_over_what_its_destination_cannot_take(api, linked, shell, name):
     dead, other = linked[1], Queue.create(api, f"{name}-other")
     lines = b"".join(b"x" * size + b"\n" for size in (MIB + 1, 700_000, 700_000, 1))
@@ -373,12 +396,7 @@ def test_the_controls_of_a_queue_hold_for_sqs_workers(api, server, shell, name):
     queue.send_all(list("abcd"))
     running = [queue.take(), queue.take()]
     assert queue.receive(wait=2) == []
-
-    def metrics():
-        with urllib.request.urlopen(f"{server.http}/metrics") as response:
-            return response.read().decode()
-
-    eventually(lambda: f'ottla_group_members{{group="{name}"}} 1' in metrics(), 60, pause=0.5)
+    eventually(lambda: f'ottla_group_members{{group="{name}"}} 1' in metrics(server), 60, pause=0.5)
     shell(f"ottla queue pause {name}")
     for message in running:
         queue.delete(message)

@@ -11,6 +11,8 @@ use ottla_types::share::{
 use ottla_types::{BrokerId, TimestampMs, topic_key};
 use std::sync::Arc;
 
+/// When CreateQueue has made the queue, which tells it from an earlier one of its name.
+pub const CREATED: &str = "ottla.sqs.created.seconds";
 pub const FIFO_SUFFIX: &str = ".fifo";
 /// A retry's time is rounded up to this fraction of its delay, so that neighbouring records share one range.
 const BACKOFF_STEPS: i64 = 32;
@@ -96,6 +98,11 @@ pub fn dead_letter_queue<'a>(image: &'a Image, group_id: &str) -> Option<&'a str
     let own = image.config(&ConfigResource::group(group_id))?;
     let (queue, topic) = (own.get(DEAD_LETTER_QUEUE)?.as_str(), own.get(DEAD_LETTER_TOPIC)?.trim());
     declared_topics(image, queue).any(|name| name == topic).then_some(queue)
+}
+
+#[must_use]
+pub fn creation_of<'a>(image: &'a Image, group_id: &str) -> Option<&'a str> {
+    image.config(&ConfigResource::group(group_id))?.get(CREATED).map(String::as_str)
 }
 
 fn is_on(image: &Image, group_id: &str, key: &str) -> bool {

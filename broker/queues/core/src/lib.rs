@@ -25,8 +25,8 @@ mod stored;
 mod tests;
 
 pub use config::{
-    Config, FIFO_SUFFIX, OffsetReset, dead_letter_queue, declared_topics, group_value, groups_with, is_fifo,
-    is_paused,
+    CREATED, Config, FIFO_SUFFIX, OffsetReset, creation_of, dead_letter_queue, declared_topics, group_value,
+    groups_with, is_fifo, is_paused,
 };
 pub use dead_jobs::{Candidates, DeadJobs, Vacancy};
 pub use grant::{Acquired, Decompressed, Grant, Need};

@@ -9,7 +9,7 @@ use ottla_groups_core::Topics;
 use ottla_groups_core::share::each_partition;
 use ottla_metadata::diagnostics::{PartitionLag, TotalLag, Unread};
 use ottla_node::metrics::Exposition;
-use ottla_queues_core::{ShareKey, is_paused};
+use ottla_queues_core::{ShareKey, creation_of, is_paused};
 use ottla_types::share::{DueJobs, RecordCounts};
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -20,6 +20,7 @@ const CONCURRENT_SAMPLES: usize = 200;
 
 #[derive(Debug, Clone)]
 pub(super) struct Sample {
+    creation: Option<String>,
     pub topic: Arc<str>,
     /// A share-partition keeps its last progress while it cannot be described.
     pub progress: Option<Progress>,
@@ -112,13 +113,23 @@ impl Queues {
         keys.retain(|key| image.partition(key.id).is_some());
         let mut samples = self.samples.lock();
         let gone = samples.extract_if(.., |key, _| !keys.contains(key));
-        let deleted: Vec<_> = gone.filter(|(key, _)| image.presence(key.id) == Presence::Deleted).collect();
+        // The jobs of a queue that DeleteQueue has removed are no loss of the next queue with its name.
+        let is_lost = |(key, sample): &(ShareKey, Sample)| {
+            image.presence(key.id) == Presence::Deleted
+                && sample.creation.as_deref() == creation_of(&image, &key.group)
+        };
+        let deleted: Vec<_> = gone.filter(is_lost).collect();
         if !deleted.is_empty() {
             ottla_runtime::spawn(self.clone().report_deleted(deleted));
         }
         for key in &keys {
             if let Some(topic) = image.topic(key.id.topic_id) {
-                let new = || Sample { topic: topic.name.clone(), progress: None, is_current: false };
+                let new = || Sample {
+                    topic: topic.name.clone(),
+                    creation: creation_of(&image, &key.group).map(str::to_owned),
+                    progress: None,
+                    is_current: false,
+                };
                 samples.entry(key.clone()).or_insert_with(new);
             }
         }

@@ -4,7 +4,7 @@ use crate::request::Texts;
 use crate::{Code, Error, Queue, Result, names};
 use ottla_metadata::{Image, StaticSettings};
 use ottla_queues_core::repeats::Scope;
-use ottla_queues_core::{dead_letter_queue, group_value};
+use ottla_queues_core::{CREATED, dead_letter_queue, group_value};
 use ottla_types::settings::group;
 use ottla_types::share::{
     DEAD_LETTER_COPY, DEAD_LETTER_QUEUE, DEAD_LETTER_TOPIC, DELIVERY_LIMIT, KEY_ORDER, QUEUE_DEFAULTS,
@@ -15,7 +15,6 @@ use serde_json::{Value, json};
 use std::collections::BTreeMap;
 
 pub const CONTENT_DEDUPLICATION: &str = "ottla.sqs.content.deduplication.enable";
-pub const CREATED: &str = "ottla.sqs.created.seconds";
 pub const DEDUPLICATION_SCOPE: &str = "ottla.sqs.deduplication.scope";
 pub const DELAY: &str = "ottla.sqs.delay.seconds";
 pub const MAX_MESSAGE_BYTES: &str = "ottla.sqs.max.message.bytes";

@@ -1,7 +1,7 @@
 //! CreateQueue, DeleteQueue and PurgeQueue.
 //!
 //! A creation writes the settings before the topic, and a deletion removes them after it. A topic without the setting
-//! [`CREATED`] on its queue is therefore somebody else's, and is neither adopted nor deleted.
+//! [`ottla_queues_core::CREATED`] on its queue is therefore somebody else's, and is neither adopted nor deleted.
 
 use crate::settings::store;
 use crate::visit::{Visit, failure};
@@ -9,8 +9,8 @@ use ottla_admin::queue::{DeleteError, delete_group};
 use ottla_client::{Admin, JobQuery, NewTopic};
 use ottla_metadata::{ConfigResource, Image};
 use ottla_protocol::ApiKey;
-use ottla_queues_core::{declared_topics, groups_with};
-use ottla_sqs_core::attributes::{self, CREATED, Changes};
+use ottla_queues_core::{creation_of, declared_topics, groups_with};
+use ottla_sqs_core::attributes::{self, Changes};
 use ottla_sqs_core::request::{CreateQueue, Done, OfQueue};
 use ottla_sqs_core::{Code, Error, Result, names, outgoing, tags};
 use ottla_types::acl::{Operation, Resource};
@@ -23,7 +23,7 @@ use serde_json::{Value, json};
 const MAX_BATCH_BYTES: usize = outgoing::MAX_BYTES + (64 << 10);
 
 fn was_created_here(image: &Image, name: &str) -> bool {
-    image.config(&ConfigResource::group(name)).is_some_and(|own| own.contains_key(CREATED))
+    creation_of(image, name).is_some()
 }
 
 fn refusal(what: &str, error: &ottla_client::ApiError) -> Error {

@@ -160,7 +160,7 @@ impl SharePartition {
         &self.config
     }
 
-    /// Removing the dead-letter topic archives the records that wait for it.
+    /// Removing the dead-letter topic archives the records that wait for it, unless they have attempts again.
     pub fn set_config(&mut self, config: Config) {
         let selection = |config: &Config| {
             let times = (config.reads_delay_headers, config.reads_ttl_headers, config.ttl_ms);
@@ -172,10 +172,29 @@ impl SharePartition {
             self.read_again();
         }
         if self.config.dead_letter_topic.is_none() {
+            self.revive();
             self.archive(ALL);
             self.archive_removed(&self.removed.clone());
         }
         self.changed();
+    }
+
+    /// Takes back the deaths by a delivery limit that has been raised since.
+    fn revive(&mut self) {
+        let dying = self.archiving.within(ALL).filter(|(_, (_, cause))| *cause == Cause::DeliveryLimit);
+        let each = dying.map(|(offsets, &(count, _))| (offsets, Attempts { count, interruptions: 0 }));
+        let revived: Vec<_> = each.filter(|(_, attempts)| !self.is_at_limit(*attempts)).collect();
+        if !revived.is_empty() {
+            self.forget_keys();
+        }
+        for (offsets, attempts) in revived {
+            self.archiving.take(offsets.clone(), |_| true);
+            if let Some(keys) = &mut self.keys {
+                keys.unwritten.remove(offsets.clone());
+                keys.unconfirmed.remove(offsets.clone());
+            }
+            self.delay(offsets, attempts, None);
+        }
     }
 
     /// Forgets what was derived from the content of the unfinished records.

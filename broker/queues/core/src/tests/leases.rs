@@ -79,6 +79,24 @@ fn only_a_delivery_that_a_worker_has_seen_uses_an_attempt() {
 }
 
 #[test]
+fn removing_a_redrive_policy_returns_the_jobs_that_await_their_letters() {
+    let mut world = World::with_keys(&[1, 1]);
+    let unlimited = world.leader.config().clone();
+    world.leader.set_config(Config {
+        delivery_limit: 1,
+        dead_letter_topic: Some("dlq".into()),
+        ..unlimited.clone()
+    });
+    assert_eq!(world.lease(1), [(0, 1)]);
+    world.wait(LEASE_MS);
+    assert_eq!(world.leader.dead_letters().count(), 1);
+    world.leader.set_config(unlimited);
+    assert_eq!(world.lease(1), [(0, 2)]);
+    world.write();
+    assert_eq!((world.lease(1), world.leader.dead_letters().count()), (vec![], 0));
+}
+
+#[test]
 fn a_member_gets_no_leased_job() {
     let mut world = World::with_records(config(), 1, 2);
     assert_eq!(world.lease(1), [(0, 1)]);
