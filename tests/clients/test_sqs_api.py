@@ -12,6 +12,8 @@ import pytest
 
 from harness import sqs
 from harness.cli import Shell
+from harness.disks import fill, small_disk
+from harness.queues import Member
 from harness.sqs import Queue, bodies, receive_count, refused
 from harness.tools import run
 from harness.waiting import eventually
@@ -249,6 +251,49 @@ def test_the_backlog_of_a_deleted_queue_leaves_no_letter(api, server, linked):
     queue.delete_queue()
     Queue.create(api, queue.name, RedrivePolicy=dead.policy(2))
     assert dead.receive(wait=8) == []
+
+
+def test_jobs_that_were_removed_unfinished_leave_a_notice(linked, shell):
+    queue, dead = linked
+    queue.send_all(["a", "b"])
+    queue.wait_counts(2, 0, 0)
+    shell(f"ottla topic trim {queue.name} --before end")
+    notice = json.loads(dead.take()["Body"])
+    assert (notice["__dlq.errors.topic"], notice["__dlq.errors.record.count"]) == (queue.name, "2")
+
+
+def test_a_move_returns_a_job_to_a_queue_that_was_created_again(api, linked):
+    queue, dead = linked
+    queue.send("a")
+    fail_all(queue, 2)
+    dead.wait_counts(1, 0, 0)
+    queue.delete_queue()
+    Queue.create(api, queue.name, RedrivePolicy=dead.policy(2))
+    api.start_message_move_task(SourceArn=dead.arn)
+    assert queue.take()["Body"] == "a"
+
+
+def test_a_queue_with_kafka_consumers_is_not_deleted(server, queue):
+    queue.send("a")
+    Member(server.bootstrap, queue.name, queue.name)
+    with refused("UnsupportedOperation", "Kafka consumers"):
+        queue.delete_queue()
+    assert queue.take()["Body"] == "a"
+
+
+@pytest.mark.root
+def test_deleting_a_queue_frees_a_full_disk():
+    with small_disk(200) as disk, sqs.with_listener(data_dirs=[disk / "data"]) as server:
+        api = sqs.client(server.sqs)
+        large, other = Queue.create(api, "large"), Queue.create(api, "other")
+        for _ in range(50):
+            large.send("x" * MIB)
+        assert large.counts() == (50, 0, 0)
+        fill(disk)
+        with refused("ServiceUnavailable"):
+            other.send("x" * MIB)
+        large.delete_queue()
+        Queue.create(api, "large").send("a")
 
 
 def test_a_move_passes_over_what_its_destination_cannot_take(api, linked, shell, name):

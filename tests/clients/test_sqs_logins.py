@@ -178,6 +178,32 @@ def test_a_user_beyond_its_quota_is_throttled(server, queue, name):
     assert queue.counts() == (1, 0, 0)
 
 
+def start_move(queue, count, size, **parameters):
+    """Returns a function for the status of a task that moves messages from a dead-letter queue to `queue`."""
+    dead = Queue.create(queue.sqs, f"{queue.name}-dead")
+    queue.set_queue_attributes(Attributes={"RedrivePolicy": dead.policy(1)})
+    dead.send_all(["x" * size] * count)
+    queue.sqs.start_message_move_task(SourceArn=dead.arn, DestinationArn=queue.arn, **parameters)
+    return lambda: queue.sqs.list_message_move_tasks(SourceArn=dead.arn)["Results"][0]
+
+
+def test_a_move_reports_that_its_user_has_lost_a_permission(queue, allow):
+    task = start_move(queue, 200, 1, MaxNumberOfMessagesPerSecond=2)
+    eventually(lambda: queue.counts()[0] > 0)
+    allow([acls.DESCRIBE], [acls.DESCRIBE])
+    eventually(lambda: task()["Status"] == "FAILED")
+    assert "lacks" in task()["FailureReason"]
+    assert task()["ApproximateNumberOfMessagesMoved"] == queue.counts()[0]
+
+
+def test_a_move_keeps_to_a_quota(server, queue, name):
+    with server.wire() as wire:
+        set_quota(wire, {"user": name}, consumer_byte_rate=1_000)
+    task = start_move(queue, 12, 2_000)
+    eventually(lambda: task()["Status"] != "RUNNING", 90, pause=0.5)
+    assert (task()["Status"], queue.counts()) == ("COMPLETED", (12, 0, 0))
+
+
 def test_the_listener_uses_the_certificate_of_the_broker(tmp_path):
     authority, server = Authority(tmp_path), sqs.with_listener()
     server.settings |= {"ssl.keystore.type": "PEM", "ssl.keystore.location": authority.issue("localhost").keystore}

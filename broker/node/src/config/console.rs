@@ -83,9 +83,14 @@ impl BrokerConfig {
     }
 }
 
-fn is_secured(broker: &BrokerConfig) -> bool {
-    broker.authorizer.is_some()
-        || broker.client_listeners().into_iter().any(|name| broker.authenticates(name))
+/// A listener that also admits plaintext asks only the other brokers for a certificate.
+pub(super) fn is_secured(broker: &BrokerConfig) -> bool {
+    let has_login = |name: &str| {
+        broker.sasl.listeners.contains_key(name)
+            || broker.authenticates(name)
+                && broker.tls_mode_of(name) == super::tls::InterBrokerTlsMode::Require
+    };
+    broker.authorizer.is_some() || broker.client_listeners().into_iter().any(has_login)
 }
 
 fn is_host(host: &str) -> bool {

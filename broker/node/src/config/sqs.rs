@@ -1,6 +1,6 @@
 //! The setting of the SQS listener.
 
-use super::tls::InterBrokerTlsMode;
+use super::console::is_secured;
 use super::{BrokerConfig, ConfigError, Endpoint, NodeRole, RawSettings, listener};
 use crate::network::delegation::SQS;
 use ottla_types::security::SecurityProtocol;
@@ -25,15 +25,6 @@ pub(super) fn uses_tls(settings: &RawSettings, protocols: &BTreeMap<String, Secu
     }
 }
 
-/// A listener that also admits plaintext asks only the other brokers for a certificate.
-fn needs_login(broker: &BrokerConfig) -> bool {
-    let has_login = |name: &str| {
-        broker.sasl.listeners.contains_key(name)
-            || broker.authenticates(name) && broker.tls_mode_of(name) == InterBrokerTlsMode::Require
-    };
-    broker.authorizer.is_some() || broker.client_listeners().into_iter().any(has_login)
-}
-
 impl SqsConfig {
     /// Returns `None` if this node has no SQS listener.
     pub(super) fn parse(broker: &BrokerConfig) -> Result<Option<Self>, ConfigError> {
@@ -48,7 +39,7 @@ impl SqsConfig {
         Ok(Some(Self {
             endpoint: endpoint.ok_or_else(|| broker.settings.problem(LISTENER, malformed))?,
             uses_tls: broker.tls.listeners.contains_key(SQS),
-            needs_login: needs_login(broker),
+            needs_login: is_secured(broker),
         }))
     }
 

@@ -47,9 +47,7 @@ impl Task {
         let mut task: Self = serde_json::from_str(own.get(SETTING)?).ok()?;
         if task.status == Status::Running && now > task.reported_ms.saturating_add(SILENCE_MS) {
             task.status = Status::Failed;
-            task.failure = Some(
-                "Its broker has stopped, or its user has lost a permission. Start another task.".to_owned(),
-            );
+            task.failure = Some("Its broker has stopped. Start another task.".to_owned());
         } else if task.status == Status::Running && own.get(CANCELLED) == Some(&task.id.to_string()) {
             task.status = Status::Cancelling;
         }

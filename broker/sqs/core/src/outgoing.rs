@@ -208,12 +208,14 @@ impl Job {
         headers.extend(queue.is_fifo.then(|| (DEDUPLICATION_ID.to_owned(), source.as_bytes().to_vec())));
         let job =
             Self { key: record.key.map(<[u8]>::to_vec), value: record.value.map(<[u8]>::to_vec), headers };
-        if job.value.as_ref().is_none_or(|value| value.len() > queue.max_message_bytes) {
-            let reason =
-                "A message has no body or too large a one, so only `ottla queue redrive` can return it.";
-            return Err(Code::InvalidParameterValue.because(reason));
-        }
-        job.check_filter(queue).map(|()| job)
+        let refusal = match &job.value {
+            None => "A dead letter has no copy of its job. Its body names the cause.",
+            Some(value) if value.len() > queue.max_message_bytes => {
+                "A message is too large for its destination. `ottla queue redrive` can return it."
+            }
+            Some(_) => return job.check_filter(queue).map(|()| job),
+        };
+        Err(Code::InvalidParameterValue.because(refusal))
     }
 
     #[must_use]

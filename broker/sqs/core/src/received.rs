@@ -72,6 +72,16 @@ pub fn letter_header<'a>(record: &RecordRef<'a>, name: &str) -> Option<&'a str> 
     str::from_utf8(record.headers().filter(|(key, _)| is_named(key)).last()?.1?).ok()
 }
 
+/// A dead letter without a value has nothing to show but its own headers.
+fn notice_of(record: &RecordRef<'_>) -> Option<String> {
+    let own = record.headers().filter(|_| record.value.is_none()).filter_map(|(name, value)| {
+        let name = str::from_utf8(name).ok().filter(|name| name.starts_with(DEAD_LETTER_HEADER_PREFIX))?;
+        Some((name, str::from_utf8(value?).ok().filter(|text| value::is_text(text))?))
+    });
+    let headers: BTreeMap<_, _> = own.filter(|(name, _)| value::is_text(name)).collect();
+    (!headers.is_empty()).then(|| serde_json::json!(headers).to_string())
+}
+
 /// What one request wants to know about its messages.
 #[derive(Debug)]
 pub struct Reader<'a> {
@@ -87,6 +97,7 @@ impl Reader<'_> {
         let mut attributes = self.message_attributes(record);
         let bytes = record.value.unwrap_or_default();
         let body = match str::from_utf8(bytes) {
+            _ if let Some(notice) = notice_of(record) => notice,
             Ok(text) if value::is_text(text) => text.to_owned(),
             _ => {
                 attributes.insert(ENCODING, Attribute::of_header(ENCODING, b"base64", Some(STRING)));

@@ -7,7 +7,7 @@ use serde::{Deserialize, Serialize};
 use std::collections::{BTreeMap, BTreeSet};
 use std::ops::RangeInclusive;
 
-pub const MAX_BATCH_ENTRIES: usize = 10;
+pub const MAX_BATCH_ENTRIES: usize = ottla_queues_core::LeaseLimits::MAX_RECORDS;
 pub const VISIBILITY_SECONDS: RangeInclusive<i64> = 0..=43_200;
 
 pub type Texts = BTreeMap<String, String>;

@@ -1,12 +1,12 @@
 //! CreateQueue, DeleteQueue and PurgeQueue.
 //!
-//! A creation writes the settings before the topic, and a deletion removes them after it. A topic without the setting
+//! A creation writes the settings first, and a deletion removes them last. A topic without the setting
 //! [`ottla_queues_core::CREATED`] on its queue is therefore somebody else's, and is neither adopted nor deleted.
 
 use crate::settings::store;
 use crate::visit::{Visit, failure};
 use ottla_admin::queue::{DeleteError, delete_group};
-use ottla_client::{Admin, JobQuery, NewTopic};
+use ottla_client::{Admin, GroupDescription, JobQuery, NewTopic};
 use ottla_metadata::{ConfigResource, Image};
 use ottla_protocol::ApiKey;
 use ottla_queues_core::{creation_of, declared_topics, groups_with};
@@ -43,6 +43,26 @@ async fn create_topic(admin: &Admin, name: &str, validate_only: bool) -> Result<
     match admin.create_topics(&[topic], validate_only).await.map_err(failure)?.pop() {
         Some((_, Err(error))) if error.code != ErrorCode::TopicAlreadyExists => {
             Err(refusal("create", &error))
+        }
+        _ => Ok(()),
+    }
+}
+
+/// Returns `None` if there is no such group.
+async fn find_group(admin: &Admin, name: &str) -> Result<Option<GroupDescription>> {
+    match admin.describe_group(name).await {
+        Err(error) if error.code() == Some(ErrorCode::GroupIdNotFound) => Ok(None),
+        found => found.map(Some).map_err(failure),
+    }
+}
+
+async fn delete_topic(admin: &Admin, name: &String) -> Result<()> {
+    if find_group(admin, name).await?.is_some_and(|group| !group.members.is_empty()) {
+        return Err(Code::UnsupportedOperation.because("The queue has Kafka consumers. Stop them first."));
+    }
+    match admin.delete_topics(std::slice::from_ref(name)).await.map_err(failure)?.pop() {
+        Some((_, Err(error))) if error.code != ErrorCode::UnknownTopicOrPartition => {
+            Err(refusal("delete", &error))
         }
         _ => Ok(()),
     }
@@ -96,12 +116,8 @@ impl Visit {
         let user = self.admin().await?;
         let admin = &user.admin;
         self.authorize(ApiKey::IncrementalAlterConfigs, Operation::AlterConfigs, Resource::group(name))?;
-        match admin.describe_group(name).await {
-            Ok(group) if group.kind != "share" => {
-                return Err(Code::QueueNameExists.because("A consumer group has this name."));
-            }
-            Err(error) if error.code() != Some(ErrorCode::GroupIdNotFound) => return Err(failure(error)),
-            _ => {}
+        if find_group(admin, name).await?.is_some_and(|group| group.kind != "share") {
+            return Err(Code::QueueNameExists.because("A consumer group has this name."));
         }
         create_topic(admin, name, true).await?;
         self.admit_letters(admin, image, &changes).await?;
@@ -123,22 +139,20 @@ impl Visit {
             .any(|other| other != name && declared_topics(&image, other).any(|topic| topic == name));
         let deletes_topic = was_created_here(&image, name) && !is_shared && image.topic_id(name).is_some();
         self.authorize(ApiKey::DeleteGroups, Operation::Delete, Resource::group(name))?;
+        self.authorize(ApiKey::IncrementalAlterConfigs, Operation::AlterConfigs, Resource::group(name))?;
         if deletes_topic {
             self.authorize(ApiKey::DeleteTopics, Operation::Delete, Resource::topic(name))?;
         }
         let user = self.admin().await?;
+        // The topic goes first. That needs no room on a full disk, and frees some for the group's coordinator.
+        if deletes_topic {
+            delete_topic(&user.admin, name).await?;
+        }
         delete_group(&user.admin, name, declaration).await.map_err(|error| match error {
             DeleteError::Refused(error)
             | DeleteError::Unconfirmed(error)
             | DeleteError::Undeclared(error, _) => failure(error),
         })?;
-        if deletes_topic
-            && let Some((_, Err(error))) =
-                user.admin.delete_topics(std::slice::from_ref(name)).await.map_err(failure)?.pop()
-            && error.code != ErrorCode::UnknownTopicOrPartition
-        {
-            return Err(refusal("delete", &error));
-        }
         let deletions = Vec::from_iter(own.into_keys().map(|key| (key, None)));
         ottla_admin::queue::change_settings(&user.admin, name, deletions, false).await.map_err(failure)?;
         Ok(Done {})

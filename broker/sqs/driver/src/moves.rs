@@ -6,6 +6,8 @@ use crate::receive::MAX_BYTES;
 use crate::send::new_id;
 use crate::settings::store;
 use crate::visit::Visit;
+use ottla_controller::{AlterConfig, AlterOp, Reply, Request};
+use ottla_metadata::ConfigResource;
 use ottla_protocol::ApiKey;
 use ottla_queues_core::{LeaseAction, LeaseLimits, dead_letter_queue};
 use ottla_records::RecordRef;
@@ -15,6 +17,7 @@ use ottla_sqs_core::received::letter_header;
 use ottla_sqs_core::request::{CancelMove, ListMoves, MAX_BATCH_ENTRIES, StartMove, within};
 use ottla_sqs_core::{Code, Error, Queue, Receipt, Result, names};
 use ottla_types::acl::{Operation, Resource};
+use ottla_types::{ApiError, ErrorCode};
 use serde_json::{Value, json};
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -40,6 +43,11 @@ impl Visit {
         let (source, image) =
             self.current_queue(names::of_arn(&request.source_arn)?).await.map_err(not_found)?;
         self.authorize_queue(ApiKey::ShareFetch, Operation::Read, &source)?;
+        self.authorize(
+            ApiKey::IncrementalAlterConfigs,
+            Operation::AlterConfigs,
+            Resource::group(&source.name),
+        )?;
         let per_second =
             within("MaxNumberOfMessagesPerSecond", request.max_number_of_messages_per_second, 1..=500)?;
         if sources_of(&image, &source.name).next().is_none() {
@@ -85,10 +93,21 @@ impl Visit {
         Ok(json!({"TaskHandle": handle}))
     }
 
+    /// The broker reports in its own name, so that a task can tell that its user has lost a permission.
     async fn report(&self, source: &Queue, task: &mut Task) -> Result<()> {
         task.reported_ms = self.now();
-        let changes = [(move_task::SETTING, Some(json!(task).to_string()))].into();
-        store(&self.admin().await?.admin, &source.name, changes, false).await
+        let change = AlterConfig {
+            key: move_task::SETTING.to_owned(),
+            op: AlterOp::Set,
+            value: Some(json!(task).to_string()),
+        };
+        let resources = vec![(ConfigResource::group(&source.name), vec![change])];
+        let request =
+            Request::IncrementalAlterConfigs { resources, validate_only: false, compared: Vec::new() };
+        match self.service.entrance.metadata.submit(request).await.map_err(ApiError::from)? {
+            Reply::AlterConfigs(results) => Ok(results.into_iter().try_for_each(|(_, result)| result)?),
+            _ => Err(ApiError::from(ErrorCode::UnknownServerError).into()),
+        }
     }
 
     pub async fn list_moves(&self, request: ListMoves) -> Result<Value> {
@@ -124,8 +143,7 @@ impl Mover {
         // The broker waits for the last report before it stops.
         let _running = self.visit.service.stopping.subscribe();
         let ending = self.move_all().await;
-        let undone = Vec::from_iter(self.passed.iter().map(|receipt| Ok((*receipt, LeaseAction::Undo))));
-        _ = self.visit.change(&self.source, undone).await;
+        self.release_from(0).await;
         self.task.failure = ending.as_ref().err().map(|error| error.message.clone()).or(self.task.failure);
         self.task.status = match ending {
             Ok(Status::Completed) if self.task.failure.is_some() => Status::Failed,
@@ -140,6 +158,13 @@ impl Mover {
                 error.message
             );
         }
+    }
+
+    /// Makes the passed messages from this one on visible again. Otherwise their leases end by themselves.
+    async fn release_from(&mut self, first: usize) {
+        let undone =
+            Vec::from_iter(self.passed.drain(first..).map(|receipt| Ok((receipt, LeaseAction::Undo))));
+        _ = self.visit.change(&self.source, undone).await;
     }
 
     /// Returns `None` if another task has replaced this one, or the queue is deleted.
@@ -163,10 +188,15 @@ impl Mover {
             if self.visit.now() >= self.task.reported_ms + REPORT_INTERVAL_MS {
                 self.visit.report(&self.source, &mut self.task).await?;
             }
+            let passed = self.passed.len();
             let max_records =
                 rest.min(MAX_BATCH_ENTRIES as i64).min(self.task.per_second.unwrap_or(i64::MAX));
-            if !self.move_some(max_records).await? || self.passed.len() >= MAX_PASSED {
-                break;
+            match self.move_some(max_records).await {
+                Ok(true) if self.passed.len() < MAX_PASSED => {}
+                Ok(_) => break,
+                // The wait for the quota has taken its time already.
+                Err(error) if error.code == Code::RequestThrottled => self.release_from(passed).await,
+                Err(error) => return Err(error),
             }
             if let Some(rate) = self.task.per_second {
                 sleep_until(started + Duration::from_secs_f64(self.task.moved as f64 / rate as f64)).await;

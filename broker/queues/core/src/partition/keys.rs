@@ -9,7 +9,7 @@
 
 use super::ranges::ALL;
 use super::{Attempts, SharePartition, Wait};
-use crate::{Log, Lookup, ReturnedJob};
+use crate::{LeaseLimits, Log, Lookup, ReturnedJob};
 use ottla_types::{Offset, fail_point};
 use rangemap::RangeSet;
 use std::collections::{BTreeMap, BTreeSet};
@@ -20,8 +20,6 @@ use std::ops::Range;
 const MEMORY_PERCENT: usize = 100;
 const GUARANTEED_RUNS: usize = 16;
 const RUN_BYTES: usize = 80;
-/// One request leases at most this many records, so the leased ones of a key are in as many of its first runs.
-const LEASED_RUNS: usize = 10;
 
 #[derive(Debug, Default)]
 pub(super) struct Keys {
@@ -44,20 +42,19 @@ impl Keys {
 
     /// The only record of this key that may be delivered.
     fn first_of(&self, key: u64) -> Option<Offset> {
-        let lowest =
-            || self.starts_by_key.range((key, 0)..=(key, Offset::MAX)).next().map(|(_, start)| *start);
-        self.running.get(&key).copied().or_else(lowest)
+        self.running.get(&key).copied().or_else(|| Some(self.runs_of(key, 0).next()?.start))
     }
 
-    fn runs_of(&self, key: u64) -> impl Iterator<Item = Range<Offset>> {
-        self.starts_by_key.range((key, 0)..=(key, Offset::MAX)).map(|(_, start)| *start..self.runs[start].0)
+    fn runs_of(&self, key: u64, from: Offset) -> impl Iterator<Item = Range<Offset>> {
+        self.starts_by_key
+            .range((key, from)..=(key, Offset::MAX))
+            .map(|(_, start)| *start..self.runs[start].0)
     }
 
     /// The next unfinished record with the same key, unless a returned job of that key waits for its turn.
     pub fn follower_of(&self, offset: Offset) -> Option<Offset> {
         let (run, key) = self.overlapping(&(offset..offset + 1)).pop()?;
-        let next_run = || self.starts_by_key.range((key, run.end)..=(key, Offset::MAX)).next();
-        let next = if offset + 1 < run.end { offset + 1 } else { next_run()?.1 };
+        let next = if offset + 1 < run.end { offset + 1 } else { self.runs_of(key, run.end).next()?.start };
         (!self.running.contains_key(&key)).then_some(next)
     }
 
@@ -127,7 +124,8 @@ impl SharePartition {
         let keys = self.keys.as_ref()?;
         let first = keys.first_of(key)?;
         let is_leased = |run| self.leased.within(run).next().is_some();
-        if self.leased.records() > 0 && keys.runs_of(key).take(LEASED_RUNS).any(is_leased) {
+        // The leased records of a key stem from one grant, so they are in its first runs.
+        if self.leased.records() > 0 && keys.runs_of(key, 0).take(LeaseLimits::MAX_RECORDS).any(is_leased) {
             self.block(first..first + 1);
         } else {
             for (offsets, attempts) in self.behind_key.take(first..first + 1, |_| true) {

@@ -33,6 +33,10 @@ pub struct LeaseLimits {
     pub takes_followers: bool,
 }
 
+impl LeaseLimits {
+    pub const MAX_RECORDS: usize = 10;
+}
+
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 pub enum LeaseAction {
     /// Any delivery of a job can finish it.
