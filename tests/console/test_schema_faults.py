@@ -4,13 +4,14 @@ import base64
 import json
 import socket
 import ssl
+import subprocess
 import uuid
 
 import pytest
 from confluent_kafka.schema_registry.common.serde import SchemaId
 
 from harness import queues
-from harness.brokers import free_ports
+from harness.brokers import clean_environment, free_ports
 from harness.certificates import Authority
 from harness.waiting import eventually
 from support.actions import submit
@@ -52,6 +53,11 @@ def exported(node, topic):
     return [line for line in lines if "offset" in line]
 
 
+def run(node, *arguments):
+    command = [node.binary(), *arguments, "-b", node.bootstrap]
+    return subprocess.run(command, input="", capture_output=True, text=True, env=clean_environment(), timeout=PATIENCE)
+
+
 def test_no_schema_and_no_record_harms_the_broker(node, data, topic, registry):
     cases = [
         ({"type": "array", "items": "null"}, "AVRO", HUGE_COUNT, "too large"),
@@ -62,10 +68,10 @@ def test_no_schema_and_no_record_harms_the_broker(node, data, topic, registry):
         ("[" * 100_000, "AVRO", b"", "recursion limit"),
         (" " * 2_000_000, "AVRO", b"", "exceed 1 MiB"),
         ("[" + '{"a":0},' * 90_000 + "0]", "AVRO", b"", "12 MiB of memory"),
-        ("message A {" * 50_000, "PROTOBUF", b"\0", "recursion limit"),
+        ("message A {" * 50_000, "PROTOBUF", b"\0", "messages are nested too deeply"),
         ("message A { optional A a = 1; }", "PROTOBUF", b"\0" + b"\x0b" * 200 + b"\x0c" * 200, "nested too deeply"),
         ("message A {}", "PROTOBUF", b"\x02\x08", "a message that the schema lacks"),
-        ('edition = "2023";', "PROTOBUF", b"\0", "editions"),
+        ('edition = "2099";', "PROTOBUF", b"\0", "not supported"),
         ("<a/>", "XML", b"", "not a schema"),
     ]
     values = [registry.add(schema, kind) + payload for schema, kind, payload, _ in cases]
@@ -80,7 +86,11 @@ def test_no_schema_and_no_record_harms_the_broker(node, data, topic, registry):
 def test_a_small_broker_reads_a_wide_schema(node, data, topic, registry):
     columns = {f"column_{index}": ["null", "string"] for index in range(1000)}
     data.write(topic, [registry.add(record("Row", **columns)) + bytes(1000)])
-    assert exported(node, topic)[0]["value"] == dict.fromkeys(columns)
+    fields = "".join(f"int32 column_{number} = {number};" for number in range(1, 2001))
+    data.write(topic, [registry.add(f"syntax = 'proto3'; message Row {{ {fields} }}", "PROTOBUF") + b"\0"])
+    avro, protobuf = exported(node, topic)
+    assert avro["value"] == dict.fromkeys(columns)
+    assert list(protobuf["value"].values()) == [0] * 2000
 
 
 def test_references_are_followed_once_and_in_their_order(node, data, topic, registry):
@@ -105,7 +115,7 @@ def test_binary_keys_neither_flood_the_registry_nor_hide_the_values(node, data, 
     data.write(topic, [(key.to_bytes(8), value) for key in keys])
     registry.requests.clear()
     assert [(line["key"], line["value"]) for line in exported(node, topic)] == [(key, "ab") for key in keys]
-    assert len(registry.requests) == 101
+    assert len(registry.requests) == 2 * 100 + 1, "an unknown id is tried with and without the subject"
 
 
 def test_a_guid_stays_in_its_header_and_a_key_keeps_its_bytes(page, data, topic, registry):
@@ -126,8 +136,9 @@ def test_a_silent_registry_is_named_and_json_needs_none(node, data, topic):
     data.write(topic, [*(prefix(number) + OSLO for number in range(1, 50)), prefix(50) + b'{"id":7}'])
     with socket.create_server(("127.0.0.1", 0)) as silent:
         url = f"http://127.0.0.1:{silent.getsockname()[1]}"
-        printed = node.ottla("consume", topic, "--from-beginning", "-e", "-f", "json", "--schema-registry", url)
-    *failed, last = map(json.loads, printed.splitlines())
+        done = run(node, "consume", topic, "--from-beginning", "-e", "-f", "json", "--schema-registry", url)
+    assert done.returncode == 1 and f"{url} does not answer" in done.stderr
+    *failed, last = map(json.loads, done.stdout.splitlines())
     assert [line["value_error"].endswith(f"{url} does not answer") for line in failed] == [True] * 49
     assert last["value"] == {"id": 7}
 
@@ -214,8 +225,26 @@ def test_a_key_that_cannot_be_written_and_has_a_large_value_can_be_deleted(page,
     assert data.records(topic)[1] == (key_with_unknown_field, None)
 
 
+@pytest.mark.parametrize("answer", [401, 500, 503, {"message": "under maintenance"}])
+def test_a_failure_of_the_registry_is_not_taken_for_a_missing_schema(data, topic, node, answer):
+    may_be_long = prefix(7) + b"\x04ab"
+    data.write(topic, [may_be_long])
+    with Scripted() as registry:
+        options = (topic, "--schema-registry", registry.url)
+        consume = ("consume", *options, "--from-beginning", "-e")
+        assert node.ottla(*consume) == f"{int.from_bytes(may_be_long)}\n"
+        assert "does not know it" in run(node, "produce", *options, "--schema", "a", "ab").stderr
+
+        registry.answers = dict.fromkeys(["/schemas/ids/7", "/subjects/a/versions/latest"], answer)
+        done = run(node, *consume)
+        assert (done.returncode, done.stdout) == (1, f"0x{may_be_long.hex()}\n")
+        done = run(node, "produce", *options, "--schema", "a", "ab")
+        assert done.returncode == 1 and "does not know it" not in done.stderr
+    assert data.records(topic) == [(None, may_be_long)]
+
+
 def test_a_search_warns_of_a_long_that_may_have_a_schema(node, data, topic, registry):
     schema = registry.add(STRING)
     registry.answers[f"/schemas/ids/{int.from_bytes(schema)}"] = {"message": "under maintenance"}
     data.write(topic, [(schema + b"\x04ab", b"value")])
-    assert "read without its schema" in str(Visitor(node).search(topic, q="key=ab"))
+    assert "not a schema" in Visitor(node).search(topic, q="key=ab")["warnings"][0]

@@ -11,8 +11,23 @@ const ENTRY_BYTES: usize = 256;
 /// Other binary data can look like ever new ids, which must not flood the registry.
 const MAX_FAILED_LOOKUPS: usize = 100;
 
-/// A schema, or why it cannot be loaded.
-pub type Lookup = Result<Arc<Schema>, Arc<str>>;
+pub type Lookup = Result<Arc<Schema>, LookupFailure>;
+
+/// Why a schema cannot be loaded.
+#[derive(Debug)]
+pub struct LookupFailure {
+    pub cause: String,
+    /// True if the registry has failed, so that the schema may well exist.
+    pub can_pass: bool,
+}
+
+/// The outcome of the lookups for the keys or the values of one topic. In another topic, an id can mean another schema.
+#[derive(Debug, Default)]
+pub struct Lookups {
+    schemas: BTreeMap<SchemaId, Arc<Schema>>,
+    schema_bytes: usize,
+    failures: BTreeMap<SchemaId, LookupFailure>,
+}
 
 type Header<'a> = (&'a [u8], Option<&'a [u8]>);
 
@@ -54,27 +69,35 @@ pub(crate) struct Column {
     pub file: Option<Result<SchemaFile, String>>,
     pub max_json_bytes: usize,
     has_registry: bool,
-    schemas: BTreeMap<SchemaId, Arc<Schema>>,
-    schema_bytes: usize,
-    failed_lookups: BTreeMap<SchemaId, Arc<str>>,
+    lookups: Lookups,
     first_failure: OnceLock<String>,
 }
 
 impl Column {
     pub fn schema(&self, id: SchemaId) -> Result<&Schema, &str> {
-        if let Some(schema) = self.schemas.get(&id) {
+        if let Some(schema) = self.lookups.schemas.get(&id) {
             return Ok(schema);
         }
-        Err(match self.failed_lookups.get(&id) {
-            Some(cause) => cause,
+        Err(match self.lookups.failures.get(&id) {
+            Some(failure) => &failure.cause,
             None if self.has_registry => "too many other schemas could not be loaded",
             None => "no schema registry is set",
         })
     }
 
+    /// True if a failure of the registry leaves open whether the schema exists.
+    pub fn is_undecided(&self, id: SchemaId) -> bool {
+        let Lookups { schemas, failures, .. } = &self.lookups;
+        match failures.get(&id) {
+            Some(failure) => failure.can_pass,
+            None => !schemas.contains_key(&id) && failures.values().any(|failure| failure.can_pass),
+        }
+    }
+
     pub fn should_load(&self, id: SchemaId) -> bool {
-        let may_ask = self.has_registry && self.failed_lookups.len() < MAX_FAILED_LOOKUPS;
-        may_ask && !self.schemas.contains_key(&id) && !self.failed_lookups.contains_key(&id)
+        let Lookups { schemas, failures, .. } = &self.lookups;
+        let may_ask = self.has_registry && failures.len() < MAX_FAILED_LOOKUPS;
+        may_ask && !schemas.contains_key(&id) && !failures.contains_key(&id)
     }
 
     pub fn note_failure(&self, reason: Reason<'_>) {
@@ -137,30 +160,37 @@ impl Decoder {
     }
 
     pub fn insert(&mut self, side: Side, id: SchemaId, lookup: Lookup) {
-        let column = self.column_mut(side);
+        let lookups = &mut self.column_mut(side).lookups;
         match lookup {
             Ok(schema) => {
                 let bytes = ENTRY_BYTES + schema.bytes();
-                if column.schema_bytes + bytes > MAX_SCHEMA_BYTES {
-                    column.schemas.clear();
-                    column.schema_bytes = 0;
+                if lookups.schema_bytes + bytes > MAX_SCHEMA_BYTES {
+                    lookups.schemas.clear();
+                    lookups.schema_bytes = 0;
                 }
-                column.schema_bytes += bytes;
-                column.schemas.insert(id, schema);
+                lookups.schema_bytes += bytes;
+                lookups.schemas.insert(id, schema);
             }
-            Err(cause) => _ = column.failed_lookups.insert(id, cause),
+            Err(failure) => _ = lookups.failures.insert(id, failure),
         }
+    }
+
+    /// Exchanges the lookups for keys and values with those of another topic.
+    pub const fn swap_lookups(&mut self, [key, value]: &mut [Lookups; 2]) {
+        std::mem::swap(&mut self.key.lookups, key);
+        std::mem::swap(&mut self.value.lookups, value);
     }
 
     #[must_use]
     pub fn has_schemas(&self) -> bool {
-        [&self.key, &self.value].iter().any(|column| column.file.is_some() || !column.schemas.is_empty())
+        let has_schema = |column: &Column| column.file.is_some() || !column.lookups.schemas.is_empty();
+        has_schema(&self.key) || has_schema(&self.value)
     }
 
     /// Makes the schemas that could not be loaded missing again.
     pub fn forget_failed_lookups(&mut self) {
-        self.key.failed_lookups.clear();
-        self.value.failed_lookups.clear();
+        self.key.lookups.failures.clear();
+        self.value.lookups.failures.clear();
     }
 
     /// For keys and for values, why the first one with a schema stayed bytes.

@@ -24,7 +24,7 @@ pub mod protobuf;
 pub mod record;
 mod schema;
 
-pub use decoder::{Decoder, Lookup, Side};
+pub use decoder::{Decoder, Lookup, LookupFailure, Lookups, Side};
 pub use frame::SchemaId;
 pub use part::Part;
 pub use schema::{Origin, Schema, SchemaFile};

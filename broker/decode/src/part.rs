@@ -106,7 +106,7 @@ fn with_registry<'a>(column: &'a Column, frame: Frame<'a>, request: Request<'a, 
     let may_be_long = bytes.len() == LONG_BYTES && frame.header_rest.is_none();
     match column.schema(frame.id).map(|schema| schema.read(request)) {
         Ok(Ok(decoded)) => decoded,
-        _ if may_be_long => decode(bytes, Format::Integer),
+        _ if may_be_long && !column.is_undecided(frame.id) => decode(bytes, Format::Integer),
         Ok(Err(cause)) => Decoded::Bytes { bytes, reason: Reason::Unreadable { id: Some(frame.id), cause } },
         Err(cause) => without_schema(bytes, frame, cause),
     }

@@ -38,8 +38,10 @@ def apicurio(folder):
 class _Handler(http.server.BaseHTTPRequestHandler):
     def do_GET(self):
         self.server.requests.append(self.path)
-        answer = self.server.answers.get(self.path)
+        answer = self.server.answers.get(self.path, self.server.answers.get(self.path.partition("?subject=")[0]))
         status = 200 if answer else 404
+        if isinstance(answer, int):
+            status = answer
         if self.headers["Authorization"] != self.server.authorization:
             status = 401
         body = json.dumps(answer if status == 200 else {"error_code": status * 100 + 3}).encode()
@@ -54,7 +56,10 @@ class _Handler(http.server.BaseHTTPRequestHandler):
 
 
 class Scripted(http.server.ThreadingHTTPServer):
-    """Serves what a real registry would refuse to store. `answers` has the JSON for each path."""
+    """Serves what a real registry would refuse to store. `answers` has the JSON or the status for each path.
+
+    An id that has no answer for the subject in the request gets its answer without one.
+    """
 
     def __init__(self, tls=None):
         super().__init__(("127.0.0.1", 0), _Handler)

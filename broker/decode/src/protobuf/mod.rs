@@ -4,7 +4,7 @@ mod read;
 mod well_known;
 mod wire;
 
-pub use well_known::WellKnown;
+pub use well_known::{WellKnown, camel_case};
 
 use crate::input::{Input, Result};
 use crate::schema::entry_bytes;

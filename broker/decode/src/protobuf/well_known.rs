@@ -70,7 +70,9 @@ fn duration(nanoseconds: i128) -> String {
     format!("{sign}{}s", seconds.trim_end_matches('0').trim_end_matches('.'))
 }
 
-fn camel_case(path: &str) -> String {
+/// The default name of a field in JSON.
+#[must_use]
+pub fn camel_case(path: &str) -> String {
     let mut words = path.split('_');
     let mut text = words.next().unwrap_or_default().to_owned();
     for mut letters in words.map(str::chars) {

@@ -24,7 +24,7 @@ impl Encoding {
             let target = match (subject, args.schemas.file(side)) {
                 (Some(subject), _) => {
                     let Some(registry) = args.schemas.registry(&args.connect)? else { bail!(NO_REGISTRY) };
-                    registry.target(subject, message).await
+                    registry.target(subject, &side.subject(&args.topic), message).await
                 }
                 (None, Some(file)) => file.read().map(|source| Target { source, id: None, message }),
                 (None, None) => continue,
