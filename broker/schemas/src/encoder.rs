@@ -3,7 +3,6 @@
 use crate::source::Language;
 use crate::{Result, Source, avro, json_schema, protobuf};
 use ottla_decode::SchemaId;
-use prost_reflect::MessageDescriptor;
 use serde::{Deserialize, Serialize};
 
 pub(crate) const ONLY_PROTOBUF: &str = "only a Protobuf schema has messages to choose from";
@@ -27,7 +26,7 @@ pub struct Encoded {
 
 enum Codec {
     Avro(ottla_decode::avro::Layout),
-    Protobuf { message: MessageDescriptor, has_maps: bool },
+    Protobuf(protobuf::Writer),
     Json(json_schema::Validator),
 }
 
@@ -42,8 +41,7 @@ impl Encoder {
     pub fn new(Target { source, id, message }: &Target) -> Result<Self> {
         let codec = match (source.language, message) {
             (Language::Protobuf, _) => {
-                let message = protobuf::choose(&protobuf::parse(source)?, message.as_deref())?;
-                Codec::Protobuf { has_maps: protobuf::has_maps(&message), message }
+                Codec::Protobuf(protobuf::Writer::new(protobuf::parse(source)?, message.as_deref())?)
             }
             (_, Some(_)) => return Err(ONLY_PROTOBUF.to_owned()),
             (Language::Avro, None) => Codec::Avro(avro::compile(source)?),
@@ -51,8 +49,8 @@ impl Encoder {
         };
         let Some(id) = id else { return Ok(Self { codec, prefix: Vec::new(), header: None }) };
         let mut frame = id.to_bytes();
-        if let Codec::Protobuf { message, .. } = &codec {
-            protobuf::write_indexes(message, &mut frame)?;
+        if let Codec::Protobuf(writer) = &codec {
+            writer.write_indexes(&mut frame)?;
         }
         Ok(match id {
             SchemaId::Number(_) => Self { codec, prefix: frame, header: None },
@@ -65,7 +63,7 @@ impl Encoder {
         let mut bytes = self.prefix.clone();
         match &self.codec {
             Codec::Avro(layout) => avro::encode(layout, json, &mut bytes)?,
-            Codec::Protobuf { message, has_maps } => protobuf::encode(message, *has_maps, json, &mut bytes)?,
+            Codec::Protobuf(writer) => writer.encode(json, &mut bytes)?,
             Codec::Json(validator) => {
                 validator.check(json)?;
                 bytes.extend_from_slice(json.as_bytes());

@@ -121,6 +121,8 @@ fn what_would_be_lost_or_guessed_is_refused() {
         (Codec::protobuf("int32 a = 1;"), r#"{"a":1.0000000000000000001}"#, "an integer"),
         (Codec::protobuf("float a = 1;"), r#"{"a":1e39}"#, "a float"),
         (Codec::protobuf("Duration a = 1;"), r#"{"a":"0.0000000001s"}"#, "whole nanoseconds"),
+        (Codec::protobuf("int32 a_b = 1;"), r#"{"a_b":0,"aB":2}"#, "twice"),
+        (Codec::protobuf("bool a = 1;"), r#"{"a":"0"}"#, "a: invalid type"),
         (Codec::of(required, None), "{}", "required"),
     ] {
         let error = codec.write(json).unwrap_err();
@@ -152,6 +154,59 @@ fn every_built_in_import_compiles() {
         None,
     );
     assert_eq!(codec.write(r#"{"a":"DECEMBER"}"#).unwrap(), "00080c");
+}
+
+#[test]
+fn confluents_types_are_built_in() {
+    let text = "syntax = 'proto3'; import 'confluent/type/variant.proto'; import 'confluent/type/decimal.proto';
+        import 'confluent/types/decimal.proto'; message M { confluent.type.Variant a = 1; confluent.type.Decimal b = 2; }";
+    let codec = Codec::of(source(Language::Protobuf, text), None);
+    let json = r#"{"a":{"metadata":"AQ==","value":"AA=="},"b":7}"#;
+    assert_eq!(codec.write(json).unwrap(), "000a060a010112010012030a0107");
+    assert_eq!(codec.again(json), json);
+}
+
+#[test]
+fn a_schema_with_only_a_public_import_stands_for_that_file() {
+    let mut wrapper = source(Language::Protobuf, "import public 'shop.proto';");
+    assert!(wrapper.compile().unwrap_err().contains("lacks its import shop.proto"));
+    let text = "message A {} message B { optional int32 b = 1; }".to_owned();
+    wrapper.add(Reference { name: "shop.proto".to_owned(), text }).unwrap();
+    let codec = Codec::of(wrapper, Some("B"));
+    assert_eq!(codec.write(r#"{"b":7}"#).unwrap(), "02020807");
+    assert_eq!(codec.read("02020807", ""), r#"{"b":7}"#);
+}
+
+#[test]
+fn a_name_of_the_schema_always_means_its_own_field() {
+    let codec = Codec::protobuf("int32 a = 1 [json_name = 'b']; int32 b = 2 [json_name = 'c'];");
+    assert_eq!([r#"{"b":7}"#, r#"{"c":7}"#].map(|json| codec.write(json).unwrap()), ["001007"; 2]);
+}
+
+#[test]
+fn a_mistake_in_a_proto_file_has_its_line() {
+    for (text, reason) in [
+        ("message A {\r\n int32 a = 1; }", "line 2: expected optional, required or repeated"),
+        ("message A {\n option deprecated = true\n optional int32 a = 1; }", "line 3: expected ';'"),
+        ("message A { reserved 2\n optional int32 a = 1; }", "line 2: expected ';'"),
+        ("message A { optional int32 a = 1 [(b) = {", "line 1: expected a closing bracket"),
+        ("message A { optional int32 a = 4294967297; }", "expected an integer"),
+        ("\n/* message A {}", "line 2: expected a declaration"),
+        ("import 'a.proto;\n", "line 1: expected a string"),
+        ("edition = '2023'; option features.field_presence = NONE;", "expected EXPLICIT or IMPLICIT"),
+        ("edition = '2099';", r#"the edition "2099" is not supported"#),
+    ] {
+        let error = source(Language::Protobuf, text).compile().unwrap_err();
+        assert!(error.contains(reason), "{text}: {error}");
+    }
+}
+
+/// A broker looks for the imports of a file in its own process.
+#[test]
+fn no_text_makes_the_search_for_imports_panic() {
+    proptest!(|(text in r#"(import|public|['"\\/*\n; é0-9xu]|\\[xu]){0,30}"#)| {
+        crate::protobuf::imports(&text);
+    });
 }
 
 #[test]

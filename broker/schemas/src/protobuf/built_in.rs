@@ -21,7 +21,11 @@ fn import(name: &str) -> String {
 pub(super) fn text(path: &str) -> Option<String> {
     let (package, declarations) = match path.strip_suffix(".proto")? {
         "confluent/meta" => ("confluent", String::new()),
-        "confluent/type/decimal" | "confluent/types/decimal" => {
+        "confluent/types/decimal" => {
+            ("confluent.type", "import public 'confluent/type/decimal.proto';".to_owned())
+        }
+        "confluent/type/variant" => ("confluent.type", message("Variant", "bytes metadata, bytes value")),
+        "confluent/type/decimal" => {
             ("confluent.type", message("Decimal", "bytes value, uint32 precision, int32 scale"))
         }
         other => ("google.type", google_type(other.strip_prefix("google/type/")?)?),

@@ -1,18 +1,22 @@
 //! Flattens the descriptors of a Protobuf schema into its layout.
 
+use super::Parsed;
+use super::lower::Rules;
 use crate::Result;
 use ottla_decode::protobuf::{Count, Field, Kind, Layout, Message, WellKnown};
-use prost_reflect::{EnumDescriptor, FieldDescriptor, FileDescriptor, MessageDescriptor};
+use prost_reflect::{EnumDescriptor, FieldDescriptor, MessageDescriptor};
 
 /// All types of a schema, sorted by name.
-struct Types {
+struct Types<'a> {
+    rules: &'a Rules,
     messages: Vec<MessageDescriptor>,
     enums: Vec<EnumDescriptor>,
 }
 
-pub(crate) fn layout(file: &FileDescriptor) -> Result<Layout> {
+pub(crate) fn layout(Parsed { file, rules }: &Parsed) -> Result<Layout> {
     let pool = file.parent_pool();
-    let mut types = Types { messages: pool.all_messages().collect(), enums: pool.all_enums().collect() };
+    let mut types =
+        Types { rules, messages: pool.all_messages().collect(), enums: pool.all_enums().collect() };
     types.messages.sort_by(|left, right| left.full_name().cmp(right.full_name()));
     types.enums.sort_by(|left, right| left.full_name().cmp(right.full_name()));
     Ok(Layout {
@@ -34,7 +38,7 @@ fn position_in<T>(sorted: &[T], wanted: &T, name: fn(&T) -> &str) -> Result<usiz
     sorted.binary_search_by_key(&name(wanted), name).map_err(|_| format!("{} is not defined", name(wanted)))
 }
 
-impl Types {
+impl Types<'_> {
     fn position(&self, message: &MessageDescriptor) -> Result<usize> {
         position_in(&self.messages, message, MessageDescriptor::full_name)
     }
@@ -58,7 +62,7 @@ impl Types {
             Some(index) if !declared.proto3_optional() => Count::OneOf(index),
             _ if field.is_map() => Count::Map,
             _ if field.is_list() => Count::List,
-            _ if field.supports_presence() => Count::Optional,
+            _ if self.rules.has_presence(field) => Count::Optional,
             _ => Count::One,
         };
         Ok(Field { name: field.name().to_owned(), number: field.number(), kind: self.kind(field)?, count })
