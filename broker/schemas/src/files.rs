@@ -3,7 +3,7 @@
 use crate::encoder::ONLY_PROTOBUF;
 use crate::source::{Language, MAX_SOURCE_BYTES, Reference};
 use crate::worker::Worker;
-use crate::{Result, Source, protobuf};
+use crate::{Result, Source, avro, protobuf};
 use ottla_decode::{Schema, SchemaFile, Side};
 use std::io::{self};
 use std::path::{Path, PathBuf};
@@ -39,13 +39,18 @@ impl Choice {
         Ok(found.pop())
     }
 
-    /// Looks for the imports of Protobuf in the file's directory, and then in those above it.
+    /// Looks for the imports of Protobuf in the file's directory, and then in those above it. Looks for the
+    /// types that an Avro schema lacks in the files beside it.
     pub fn read(&self) -> Result<Source> {
         let unreadable = |path: &Path, error: io::Error| format!("cannot read {}: {error}", path.display());
         let language =
             language(&self.path).ok_or("the name of a schema file must end in .avsc, .proto or .json")?;
         let path = std::path::absolute(&self.path).map_err(|error| unreadable(&self.path, error))?;
-        let text = read_text(&path).map_err(|error| unreadable(&path, error))?;
+        let mut text = read_text(&path).map_err(|error| unreadable(&path, error))?;
+        if language == Language::Avro {
+            text = avro::with_types_beside(&path, text)
+                .map_err(|error| format!("{}: {error}", path.display()))?;
+        }
         let mut unread = if language == Language::Protobuf { imports(&text) } else { Vec::new() };
         let mut source = Source { language, text, references: Vec::new() };
         while let Some(name) = unread.pop() {
@@ -86,10 +91,11 @@ fn language(path: &Path) -> Option<Language> {
     }
 }
 
-/// Every quoted path of a `.proto` file. The parser runs only later, and ignores those that are not imported.
+/// Like protoc, this follows no absolute path, and none that leads upwards.
 fn imports(text: &str) -> Vec<String> {
-    let paths = text.split(['"', '\'']).filter(|piece| piece.ends_with(".proto"));
-    paths.filter(|path| !path.starts_with('/') && !path.contains("..")).map(str::to_owned).collect()
+    let mut paths = protobuf::imports(text);
+    paths.retain(|path| !path.starts_with('/') && !path.contains(".."));
+    paths
 }
 
 pub(crate) fn read_text(path: &Path) -> io::Result<String> {

@@ -1,8 +1,10 @@
 //! Compiles an Avro schema into its layout.
 
 mod encode;
+mod neighbors;
 
 pub(crate) use encode::encode;
+pub(crate) use neighbors::with_types_beside;
 
 use crate::{Result, Source, brief, json_input};
 use apache_avro::schema::{FixedSchema, InnerDecimalSchema, RecordSchema, Schema, UuidSchema};
