@@ -18,7 +18,10 @@ from confluent_kafka.schema_registry.protobuf import ProtobufSerializer
 from confluent_kafka.serialization import SerializationContext
 from google.protobuf import json_format
 
+from harness.certificates import Authority
 from support.actions import follow, found, shows, submit, submit_in_vain
+from support.data import Data
+from support.nginx import nginx
 from support.nodes import Node
 from support.registries import apicurio
 from support.visitor import Visitor
@@ -189,3 +192,49 @@ def test_a_file_replaces_the_registry(node, data, topic, files, sample, file, su
     assert Visitor(node).search(topic, q=f"value.id={ID}")["status"].startswith("3 records")
     (files / f"{topic}-value.{suffix}").write_text("{")
     assert "schema is invalid" in Visitor(node).search(topic)["warnings"][0]
+
+
+@pytest.fixture
+def secured(registry, tmp_path):
+    """The URL of the registry behind TLS and a login, whose files are in `tmp_path`."""
+    authority = Authority(tmp_path / "ca")
+    for file, text in {"ca.crt": authority.pem, "username": "app\r\n", "password": "p@ss:wörd\r\n"}.items():
+        (tmp_path / file).write_text(text)
+    (tmp_path / "users").write_text("app:{PLAIN}p@ss:wörd\n")
+    location = f"location / {{ auth_basic registry; auth_basic_user_file users; proxy_pass {registry}/; }}"
+    with nginx(tmp_path, location, authority.issue("/CN=registry")) as port:
+        yield f"https://127.0.0.1:{port}"
+
+
+def test_the_cli_logs_in_over_tls(node, data, topic, secured, tmp_path, sample):
+    config = tmp_path / "client.properties"
+    url = f"schema.registry.url={secured}"
+    login = "basic.auth.credentials.source=USER_INFO\nbasic.auth.user.info=app:p@ss:wörd"
+    trust = f"schema.registry.ssl.truststore.location={tmp_path}/ca.crt"
+    schema = ("--schema", f"{topic}-value", *sample.options)
+    produce = ("produce", topic, "--command-config", config, *schema, sample.shown)
+    consume = ("consume", topic, *ALL, "--decode", "--command-config", config)
+    for encoding in ("utf-8", "utf-8-sig", "utf-16"):
+        config.write_text(f"{url}\n{login}\n{trust}\n", encoding, newline="\r\n")
+        node.ottla(*produce)
+    assert node.ottla(*consume).splitlines() == [sample.shown] * 3
+    for text, reason in [(f"{url}\n{trust}", "401 Unauthorized"), (f"{url}\n{login}", "truststore")]:
+        config.write_text(text)
+        with pytest.raises(AssertionError, match=reason):
+            node.ottla(*produce)
+    assert data.records(topic) == [(None, sample.stored)] * 3
+
+
+def test_the_console_logs_in_over_tls(topic, secured, tmp_path, protobuf):
+    settings = {"ottla.schema.registry.url": secured, "ottla.schema.registry.credentials.dir": tmp_path}
+    form = {"value": protobuf.shown, "value_format": "schema", "value_message": "Order"}
+    with Node(settings) as node, Data(node.bootstrap) as data:
+        visitor = Visitor(node)
+        data.create(topic)
+        assert "It is unknown whether" not in visitor.get(f"/topics/{topic}/produce").body
+        assert visitor.post(f"/topics/{topic}/produce", **form).status == 200
+        assert visitor.search(topic, q=f"value.id={ID}")["status"].startswith("1 record")
+        (tmp_path / "password").write_text("wrong")
+        assert "401 Unauthorized" in visitor.get(f"/topics/{topic}/produce").body
+        assert "401 Unauthorized" in visitor.post(f"/topics/{topic}/produce", **form).body
+        assert data.records(topic) == [(None, protobuf.stored)]

@@ -1,4 +1,4 @@
-"""Runs the system's nginx in front of a console."""
+"""Runs the system's nginx in front of a console or a registry."""
 
 import contextlib
 import socket
@@ -18,10 +18,11 @@ def is_listening(port):
 
 
 @contextlib.contextmanager
-def nginx(folder, locations):
-    """Yields the port."""
+def nginx(folder, locations, certificate=None):
+    """Yields the port, which has TLS if there is a certificate."""
     (port,) = free_ports(1)
-    server = f"server {{ listen 127.0.0.1:{port}; {locations} }}"
+    tls = certificate and f" ssl; ssl_certificate {certificate.keystore}; ssl_certificate_key {certificate.key}"
+    server = f"server {{ listen 127.0.0.1:{port}{tls or ''}; {locations} }}"
     process = "daemon off; master_process off; pid pid; events {}"
     (folder / "nginx.conf").write_text(f"{process} http {{ access_log off; {TEMPORARY} {server} }}")
     with subprocess.Popen(["nginx", "-e", "stderr", "-p", folder, "-c", "nginx.conf"]) as proxy:
