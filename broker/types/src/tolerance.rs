@@ -27,6 +27,9 @@ pub struct Risk {
     pub coordinators: usize,
     /// The other partitions that would fall below their minimum ISR.
     pub partitions: usize,
+    /// Those of `partitions` that would have no in-sync replica left, and so no leader.
+    #[serde(default)]
+    pub offline: usize,
     /// Some of those other partitions, in the form `a-0, a-1, b-0 and 7 more`.
     pub examples: String,
 }

@@ -57,7 +57,12 @@ pub fn effects(risk: &Risk) -> String {
     if risk.partitions > 0 {
         let examples = if risk.examples.is_empty() { String::new() } else { format!(" ({})", risk.examples) };
         let (count, ending) = (risk.partitions, plural(risk.partitions));
-        effects.push(format!("{count} partition{ending}{examples} would fall below min.insync.replicas"));
+        let fate = match risk.offline {
+            0 => "fall below min.insync.replicas".to_owned(),
+            offline if offline == count => "go offline".to_owned(),
+            offline => format!("fall below min.insync.replicas, and {offline} of them would go offline"),
+        };
+        effects.push(format!("{count} partition{ending}{examples} would {fate}"));
     }
     effects.join(", and ")
 }

@@ -69,6 +69,8 @@ struct Stop<'a> {
     loss: Loss<'a>,
     victim: Victim,
     cause: Cause,
+    /// A partition would lose its last in-sync replica.
+    is_offline: bool,
 }
 
 /// The nodes of a layout, by id.
@@ -118,6 +120,7 @@ struct Sum {
     stops_quorum: bool,
     coordinators: usize,
     partitions: usize,
+    offline: usize,
     examples: Examples,
 }
 
@@ -125,7 +128,7 @@ fn summarize(layout: &Layout, is_relevant: impl Fn(&Stop<'_>) -> bool) -> Tolera
     let mut sums: BTreeMap<(Cause, Loss<'_>), Sum> = BTreeMap::new();
     find_stops(layout, &mut |stop| {
         if is_relevant(&stop) {
-            sums.entry((stop.cause, stop.loss)).or_default().add(layout, stop.victim);
+            sums.entry((stop.cause, stop.loss)).or_default().add(layout, &stop);
         }
     });
     let risks = sums.into_iter().map(|((cause, loss), sum)| Risk {
@@ -134,6 +137,7 @@ fn summarize(layout: &Layout, is_relevant: impl Fn(&Stop<'_>) -> bool) -> Tolera
         stops_quorum: sum.stops_quorum,
         coordinators: sum.coordinators,
         partitions: sum.partitions,
+        offline: sum.offline,
         examples: sum.examples.to_string(),
     });
     let zones: BTreeSet<&String> = layout.nodes.iter().filter_map(|node| node.rack.as_ref()).collect();
@@ -146,8 +150,8 @@ fn summarize(layout: &Layout, is_relevant: impl Fn(&Stop<'_>) -> bool) -> Tolera
 }
 
 impl Sum {
-    fn add(&mut self, layout: &Layout, victim: Victim) {
-        let Victim::Partition { topic, partition } = victim else {
+    fn add(&mut self, layout: &Layout, stop: &Stop<'_>) {
+        let Victim::Partition { topic, partition } = stop.victim else {
             self.stops_quorum = true;
             return;
         };
@@ -157,6 +161,7 @@ impl Sum {
             return;
         }
         self.partitions += 1;
+        self.offline += usize::from(stop.is_offline);
         if !topic.is_hidden {
             self.examples.add(|| format!("{}-{}", topic.name, topic.partitions[partition].index));
         }

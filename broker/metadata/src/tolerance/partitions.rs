@@ -54,7 +54,8 @@ pub(super) fn find_stops<'a>(layout: &'a Layout, nodes: &Nodes<'a>, each: &mut d
             for &loss in &losses {
                 let survivors =
                     || replicas.iter().filter(|replica| !loss.takes(replica.node, replica.directory));
-                if survivors().filter(|replica| replica.is_in_sync).count() >= required {
+                let in_sync = survivors().filter(|replica| replica.is_in_sync).count();
+                if in_sync >= required {
                     continue;
                 }
                 // A replica on an unregistered broker is down, which is not a property of the layout.
@@ -68,6 +69,7 @@ pub(super) fn find_stops<'a>(layout: &'a Layout, nodes: &Nodes<'a>, each: &mut d
                     loss,
                     victim: Victim::Partition { topic: topic_position, partition: position },
                     cause,
+                    is_offline: in_sync == 0,
                 });
             }
         }

@@ -23,7 +23,7 @@ pub(super) fn find_stops<'a>(layout: &'a Layout, nodes: &Nodes<'a>, each: &mut d
         }
         let is_layout_sound = survivors().count() + layout.lost_voters >= majority;
         let cause = if is_layout_sound { Cause::Degraded } else { cause_in_layout(layout, loss) };
-        each(Stop { loss, victim: Victim::Quorum, cause });
+        each(Stop { loss, victim: Victim::Quorum, cause, is_offline: false });
     }
 }
 

@@ -82,7 +82,20 @@ fn a_laptop_gets_one_finding_that_is_no_fault() {
     assert_eq!(
         found[0].detail,
         "without broker 1, the metadata quorum would have no majority, and 1 coordinator would stop, and 2 \
-         partitions (t-0, t-1) would fall below min.insync.replicas"
+         partitions (t-0, t-1) would go offline"
+    );
+}
+
+#[test]
+fn only_a_partition_that_loses_its_last_in_sync_replica_goes_offline() {
+    let mut layout = cluster("---", &[1, 2, 3]);
+    layout.topics = vec![topic("t", 2, &[&[1], &[1, 2]])];
+    assert_eq!(
+        Vec::from_iter(assess(&layout).risks.iter().map(effects)),
+        [
+            "2 partitions (t-0, t-1) would fall below min.insync.replicas, and 1 of them would go offline",
+            "1 partition (t-1) would fall below min.insync.replicas",
+        ]
     );
 }
 

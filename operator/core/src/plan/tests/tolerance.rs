@@ -5,7 +5,15 @@ use crate::status::{self, PlanOutcome};
 use ottla_types::tolerance::{Cause, Domain, Risk, Tolerance};
 
 fn risk(domain: Domain, cause: Cause) -> Risk {
-    Risk { domain, cause, stops_quorum: true, coordinators: 0, partitions: 0, examples: String::new() }
+    Risk {
+        domain,
+        cause,
+        stops_quorum: true,
+        coordinators: 0,
+        partitions: 0,
+        offline: 0,
+        examples: String::new(),
+    }
 }
 
 #[test]
