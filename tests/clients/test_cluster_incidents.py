@@ -133,10 +133,10 @@ def test_a_group_that_falls_behind_and_stops(start_broker):
         commit(wire, "behind", "t", 4)
         member = stable(wire, "behind", session_ms=2000)["MemberId"]
     assert logged(broker, f'WARN.*group "behind": member "{member}" .client .* at 127.0.0.1. removed after a session timeout') == 1
-    reported(broker, r'note: 1 group without members is lagging: "behind", by up to 3\d{3} s', "healthy", exit_code=0)
+    reported(broker, r'note: 1 group without members is lagging: "behind", by up to 1 h \d+ min', "healthy", exit_code=0)
     status, text = ottla(broker, "cluster", "health", "--max-lag", "600")
     assert status == 1
-    assert re.search(r'group "behind" is lagging: 6 records and 3\d{3} s behind, with 0 members\n  next: `ottla group describe behind`', text)
+    assert re.search(r'group "behind" is lagging: 6 records and 1 h \d+ min behind, with 0 members\n  next: `ottla group describe behind`', text)
     assert re.search(r"behind .* 0 +6 +3\d{3}", ottla(broker, "group", "list")[1])
     assert metric(broker, 'ottla_group_topic_lag{group="behind",topic="t"}') == 6
 

@@ -70,7 +70,26 @@ def test_a_partition_without_a_commit_is_unknown_until_new_records_wait(start_br
     assert "the lag of 1 group is unknown" in ottla(broker, "status", "--max-lag", "60")[1]
     assert ottla(broker, "produce", "t", "-p", "1", "new", "--timestamp", str(an_hour_ago()))[0] == 0
     expect_metrics(broker, "live", 1, True, unknown=1)
-    reported(broker, 'group "live" is lagging: 1 records and 3.* with 1 member')
+    reported(broker, 'group "live" is lagging: 1 record and 1 h .* with 1 member')
+
+
+def test_a_running_group_without_any_commit_is_a_notice_while_old_records_wait(start_broker):
+    def notices(*flags):
+        found = as_json(broker, "status", *flags)["notices"]
+        return [one["detail"] for one in found if one["code"] == "GroupsNeverCommitted"]
+
+    broker = start(start_broker)
+    add_topic(broker, "new")
+    assert ottla(broker, "produce", "new", "x")[0] == 0
+    with broker.wire() as wire:
+        member = enter(wire, "live", "t", MEMBER)
+        enter(wire, "next", "new", MEMBER)
+        [detail] = eventually(notices, 30)
+        assert detail.startswith('"live", although records have waited for up to 1 h ')
+        assert notices("--max-lag", "86400") == []
+        assert "unknown or only a lower bound for live, next" in ottla(broker, "group", "list")[1]
+        assert code(commit(wire, "live", "t", 10, MEMBER, member["MemberEpoch"])) == "NONE"
+    eventually(lambda: not notices(), 30)
 
 
 def test_an_unknown_partition_does_not_hide_a_stuck_one(start_broker):

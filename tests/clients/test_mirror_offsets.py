@@ -86,6 +86,27 @@ def test_a_group_that_waits_for_its_members_at_the_source_is_named(source, start
     eventually(lambda: "waits until" not in str(mirror.describe()["warnings"]), 60)
 
 
+def test_a_group_that_reads_a_topic_in_both_clusters_is_a_problem(source, start_mirror):
+    def problems():
+        _, text = run([Ottla.binary(), "status", "-b", mirror.target.bootstrap], check=False)
+        return [line for line in text.splitlines() if "both clusters" in line]
+
+    source.create("other")
+    mirror = start_mirror(source, "t")
+    at.wait_committed(mirror.target, "g", "t", 1)
+    new = member(mirror.target)
+    assert new.poll(60).value() == b"b"
+    old = member(source)
+    assert old.poll(60).value() == b"b"
+    detail = "these groups process the same records twice: g"
+    assert eventually(problems, 60) == [f"mirror old has groups with members in both clusters: {detail}"]
+    old.subscribe(["other"])
+    eventually(lambda: not old.poll(0.1) and [row.topic for row in old.assignment()] == ["other"], 60)
+    eventually(lambda: not problems(), 60)
+    old.close()
+    new.close()
+
+
 def test_a_group_waits_for_the_members_of_a_streams_group(start_source, start_mirror, tmp_path):
     def heartbeat(**fields):
         body = {"GroupId": "g", "MemberId": "old", **fields}

@@ -123,6 +123,20 @@ def test_the_unknown_lag_of_a_hidden_group_is_a_notice_under_a_limit(broker, wir
     wait_for_health(alice, "note: the lag of a group is unknown", 0, "--max-lag", "60")
 
 
+def test_a_hidden_group_that_has_never_committed_is_a_notice(broker, wire, alice):
+    consumer = Consumer({"bootstrap.servers": broker.bootstrap, "group.id": "secret", "enable.auto.commit": False})
+    consumer.subscribe(["secret"])
+    eventually(lambda: consumer.poll(0.1) or consumer.assignment(), 60)
+    acls.replace(wire, [Acl(DESCRIBE)])
+    wait_for_health(alice, "note: a group with members has never committed an offset", 0)
+    consumer.close()
+
+
+def test_a_user_who_may_not_ask_for_fenced_brokers_is_not_told_that_there_are_none(wire, alice):
+    status, text = alice("cluster", "info", "-o", "json")
+    assert status == 0 and '"fenced_brokers": null' in text and "fenced brokers are left out" in text, text
+
+
 def test_the_stray_log_of_a_hidden_topic_is_a_notice(broker, wire, alice):
     log = broker.partition_dir("secret")
     shutil.copytree(log, log.with_name(f"{log.name}.{uuid.uuid4().hex}-stray"))

@@ -95,6 +95,13 @@ GroupsStopped:
     start the consumers, or remove an abandoned group with `ottla group delete`; `ottla group describe
     {group_word}`
 
+GroupsNeverCommitted:
+  severity: notice
+  text: "{groups} with members {verb} never committed an offset"
+  remedy: >-
+    check that the consumers process records and commit, unless they store their offsets elsewhere; `ottla group
+    describe {group_word}`
+
 LagUnknown:
   severity: notice
   text: the lag of {groups} is unknown

@@ -120,6 +120,13 @@ MirrorLeftConsumers:
   text: mirror {mirror} has left consumers at its source
   remedy: restart their members with this cluster's address
 
+MirrorSplitsGroups:
+  severity: warning
+  text: mirror {mirror} has groups with members in both clusters
+  remedy: >-
+    stop their members in one of the clusters; if both are meant to run, add the groups to the mirror's
+    groups.exclude
+
 MirrorKeepsDeletedTopics:
   severity: notice
   text: mirror {mirror} keeps topics that its source has deleted

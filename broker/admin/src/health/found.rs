@@ -311,6 +311,21 @@ pub(super) fn groups_stopped(groups: impl Display, verb: impl Display, group_wor
     )
 }
 
+pub(super) fn groups_never_committed(
+    groups: impl Display,
+    verb: impl Display,
+    group_word: impl Display,
+) -> Problem {
+    Problem::new(
+        "GroupsNeverCommitted",
+        Severity::Notice,
+        format!("{groups} with members {verb} never committed an offset"),
+        format!(
+            "check that the consumers process records and commit, unless they store their offsets elsewhere; `ottla group describe {group_word}`"
+        ),
+    )
+}
+
 pub(super) fn lag_unknown(groups: impl Display, group_word: impl Display) -> Problem {
     Problem::new(
         "LagUnknown",
@@ -433,6 +448,15 @@ pub(super) fn mirror_left_consumers(mirror: impl Display) -> Problem {
         Severity::Warning,
         format!("mirror {mirror} has left consumers at its source"),
         "restart their members with this cluster's address",
+    )
+}
+
+pub(super) fn mirror_splits_groups(mirror: impl Display) -> Problem {
+    Problem::new(
+        "MirrorSplitsGroups",
+        Severity::Warning,
+        format!("mirror {mirror} has groups with members in both clusters"),
+        "stop their members in one of the clusters; if both are meant to run, add the groups to the mirror's groups.exclude",
     )
 }
 

@@ -2,6 +2,7 @@
 
 use super::{Findings, Problem, Subject, all_about, found};
 use crate::text::{count, shell_word};
+use crate::time::format_duration;
 use ottla_client::{AwaitedMember, BrokerReport, GroupReport};
 use ottla_metadata::diagnostics::{Examples, quote};
 use ottla_types::share::REDRIVE_GROUP_SUFFIX;
@@ -24,14 +25,18 @@ impl LagLimit {
     /// A stopped consumer is only a notice, unless the caller has set a limit. The age of a share group is that
     /// of its oldest due job, so delayed and paused jobs are tolerated however many they are.
     pub fn judge(self, lag_ms: Option<i64>, has_members: bool) -> LagVerdict {
-        let limit_seconds = i64::from(self.0.unwrap_or(DEFAULT_MAX_LAG_SECONDS));
-        if lag_ms.is_none_or(|lag_ms| lag_ms / 1000 <= limit_seconds) {
+        if !self.is_exceeded_by(lag_ms) {
             LagVerdict::Tolerated
         } else if has_members || self.is_explicit() {
             LagVerdict::Problem
         } else {
             LagVerdict::Notice
         }
+    }
+
+    pub fn is_exceeded_by(self, age_ms: Option<i64>) -> bool {
+        let limit_seconds = i64::from(self.0.unwrap_or(DEFAULT_MAX_LAG_SECONDS));
+        age_ms.is_some_and(|age_ms| age_ms / 1000 > limit_seconds)
     }
 
     /// A caller that has set a limit must also learn where it could not be checked.
@@ -63,6 +68,7 @@ impl Findings {
             self.lagging_groups.push(group.group.clone());
         }
         self.add(all_about(stopped_consumers(&stopped), Subject::Groups));
+        self.add(never_committed(reports, limit));
         let missed = reports.values().flat_map(|report| &report.groups).filter_map(missed_records);
         let unmeasured = reports.iter().filter_map(|(id, report)| left_out(*id, report));
         // These contradict any limit on the lag, or leave it unchecked.
@@ -73,16 +79,15 @@ impl Findings {
     }
 }
 
-/// A lower bound, which is 0 if the age is unknown.
-fn seconds_behind(group: &GroupReport) -> i64 {
-    group.lag_ms.map_or(0, |lag_ms| lag_ms / 1000)
+fn age(age_ms: Option<i64>) -> String {
+    age_ms.map_or_else(|| "an unknown time".to_owned(), |age_ms| format_duration(age_ms.unsigned_abs()))
 }
 
 fn stuck_rebalance(members: &[AwaitedMember]) -> Problem {
     let group = &members[0].group;
     let names: Examples = members.iter().map(|member| member.description.clone()).collect();
     found::rebalance_stuck(quote(group), shell_word(group, "GROUP"))
-        .detail(format!("it has waited {} s for member {names}", members[0].waited_ms / 1000))
+        .detail(format!("it has waited {} for member {names}", format_duration(members[0].waited_ms)))
         .about(Subject::Group(group.clone()))
 }
 
@@ -105,13 +110,9 @@ fn paused_queue((group, jobs): &(String, u64)) -> Problem {
 }
 
 fn lagging(group: &GroupReport) -> Problem {
-    let records = group.lag.map_or_else(String::new, |records| format!("{records} records and "));
+    let records = group.lag.map_or_else(String::new, |records| count(records as usize, "record") + " and ");
     found::consumer_lag(quote(&group.group), shell_word(&group.group, "GROUP"))
-        .detail(format!(
-            "{records}{} s behind, with {}",
-            seconds_behind(group),
-            count(group.members, "member")
-        ))
+        .detail(format!("{records}{} behind, with {}", age(group.lag_ms), count(group.members, "member")))
         .about(Subject::Group(group.group.clone()))
 }
 
@@ -136,7 +137,25 @@ fn stopped_consumers(groups: &[&GroupReport]) -> Option<Problem> {
     let verb = if groups.len() == 1 { "is" } else { "are" };
     let found =
         found::groups_stopped(count(groups.len(), "group"), verb, shell_word(&furthest.group, "GROUP"));
-    Some(found.detail(format!("{names}, by up to {} s", seconds_behind(furthest))))
+    Some(found.detail(format!("{names}, by up to {}", age(furthest.lag_ms))))
+}
+
+/// Only a notice, because such a consumer may have begun at the end, or may store its offsets elsewhere.
+fn never_committed(reports: &BTreeMap<i32, BrokerReport>, limit: LagLimit) -> Option<Problem> {
+    let all = reports.values().flat_map(|report| &report.groups);
+    let groups: Vec<_> = all.filter(|group| limit.is_exceeded_by(group.uncommitted_age_ms)).collect();
+    let oldest = groups.iter().max_by_key(|group| group.uncommitted_age_ms)?;
+    let names: Examples = groups.iter().map(|group| quote(&group.group)).collect();
+    let (verb, subject) = if groups.len() == 1 {
+        ("has", Subject::Group(oldest.group.clone()))
+    } else {
+        ("have", Subject::Groups)
+    };
+    let found =
+        found::groups_never_committed(count(groups.len(), "group"), verb, shell_word(&oldest.group, "GROUP"));
+    let detail =
+        format!("{names}, although records have waited for up to {}", age(oldest.uncommitted_age_ms));
+    Some(found.detail(detail).about(subject))
 }
 
 fn left_out(broker: i32, report: &BrokerReport) -> Option<Problem> {

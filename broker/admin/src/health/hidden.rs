@@ -36,6 +36,11 @@ impl Findings {
                 limit.is_explicit(),
             ),
             ("a group without members is lagging", has_lag(LagVerdict::Notice), false),
+            (
+                "a group with members has never committed an offset",
+                any(&|hidden| limit.is_exceeded_by(hidden.uncommitted_age_ms)),
+                false,
+            ),
             ("the lag of a group is unknown", lacks_lag, false),
         ];
         for (summary, _, fails) in candidates.into_iter().filter(|(_, is_found, _)| *is_found) {

@@ -23,6 +23,11 @@ fn findings(mirror: &MirrorStatus) -> Vec<Problem> {
         let detail = format!("these groups get no further records: {}", abbreviate(&mirror.groups_at_source));
         all.push(found::mirror_left_consumers(&mirror.name).detail(detail));
     }
+    if !mirror.split_groups.is_empty() {
+        let detail =
+            format!("these groups process the same records twice: {}", abbreviate(&mirror.split_groups));
+        all.push(found::mirror_splits_groups(&mirror.name).detail(detail));
+    }
     all.extend(mirror.handovers.iter().filter_map(|handover| unfinished(mirror, handover)));
     let deleted: Vec<_> = mirror
         .topics

@@ -15,6 +15,7 @@ mod storage;
 mod tier;
 
 use crate::text::{count, ids, shell_word};
+use crate::time::format_duration;
 use ottla_client::tolerance::Tolerance;
 use ottla_client::{
     Admin, BrokerReport, BrokerStatus, ClientError, ClusterStatus, LateTransaction, MetadataState,
@@ -241,7 +242,7 @@ pub async fn reports_of(
 fn silence(node: &BrokerStatus) -> String {
     let restart =
         node.permit.as_ref().map(|permit| format!(", restarting with a permit ({})", permit.reason));
-    format!("its last heartbeat was {} s ago{}", node.silent_ms / 1000, restart.unwrap_or_default())
+    format!("its last heartbeat was {} ago{}", format_duration(node.silent_ms), restart.unwrap_or_default())
 }
 
 fn partitions(status: &ClusterStatus) -> impl Iterator<Item = Problem> {
@@ -277,8 +278,8 @@ fn slow_follower(broker: &BrokerStatus, reports: &BTreeMap<i32, BrokerReport>) -
 fn late_transaction(late: &LateTransaction) -> Problem {
     let LateTransaction { topic, partition, start_offset, idle_ms } = late;
     let detail = format!(
-        "it has been idle for {} s and blocks read_committed at offset {start_offset}",
-        idle_ms / 1000
+        "it has been idle for {} and blocks read_committed at offset {start_offset}",
+        format_duration(idle_ms.unsigned_abs())
     );
     found::transaction_hangs(topic, partition, shell_word(topic, "TOPIC")).detail(detail)
 }

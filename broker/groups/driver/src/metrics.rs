@@ -128,6 +128,7 @@ impl GroupMetrics {
                 members: group.members,
                 lag: records,
                 lag_ms: age_ms,
+                uncommitted_age_ms: group.uncommitted_age_ms(id),
                 missed_records: group.missed_records(),
                 missed_ranges: missed_ranges.collect(),
             });

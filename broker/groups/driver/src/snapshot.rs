@@ -59,6 +59,8 @@ pub(super) struct PartitionSample {
     finished_offset: Option<Offset>,
     /// The offsets that were deleted before the group had read them.
     missed: Option<Range<Offset>>,
+    /// The age of the first record of the log, while the group has no position in it.
+    first_record_age_ms: Option<i64>,
 }
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -69,11 +71,15 @@ enum Importance {
     Temporary,
 }
 
+fn is_temporary(group_id: &str) -> bool {
+    group_id.starts_with("console-consumer-")
+}
+
 impl Importance {
     const DESCENDING: [Self; 3] = [Self::Running, Self::Stopped, Self::Temporary];
 
     fn of(group: &GroupSummary<'_>) -> Self {
-        if group.group_id.starts_with("console-consumer-") {
+        if is_temporary(group.group_id) {
             Self::Temporary
         } else if group.members > 0 {
             Self::Running
@@ -98,6 +104,14 @@ impl GroupSample {
 
     pub fn missed_records(&self) -> i64 {
         self.missed().fold(0, |sum, (_, offsets)| sum.saturating_add(offsets.end - offsets.start))
+    }
+
+    /// The age of the oldest record in the topics of a running group that has never committed an offset.
+    pub fn uncommitted_age_ms(&self, id: &str) -> Option<i64> {
+        if self.members == 0 || self.has_commits() || is_temporary(id) {
+            return None;
+        }
+        self.partitions.iter().flatten().filter_map(|sample| sample.first_record_age_ms).max()
     }
 
     fn partition(&self, position: &Position) -> Option<&PartitionSample> {
@@ -139,6 +153,7 @@ impl PartitionSample {
         };
         if self.lag == PartitionLag::Uncommitted {
             self.uncommitted_since = Some(remainder.high_watermark);
+            self.first_record_age_ms = PartitionLag::since(0, Some(remainder), now).age_ms();
         }
     }
 }
@@ -197,6 +212,7 @@ impl Snapshot {
                 uncommitted_since: None,
                 finished_offset: None,
                 missed: None,
+                first_record_age_ms: None,
             };
             partitions = Some(positions.into_iter().map(sample).collect());
         } else {

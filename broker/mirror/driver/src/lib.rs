@@ -22,6 +22,7 @@ mod reports;
 mod router;
 mod source_ends;
 mod source_facts;
+mod split_groups;
 mod start;
 mod status;
 mod supervisor;

@@ -1,7 +1,7 @@
 //! Copies the committed offsets of the groups and the queues that this broker coordinates.
 
 use super::link::{Link, source_error, text};
-use super::readers::Batch;
+use super::readers::{Batch, may_have_members};
 use futures::future::join_all;
 use ottla_client::mirror::Source;
 use ottla_client::{ClientError, CommittedOffset, GroupListing};
@@ -39,6 +39,8 @@ pub(super) struct LastRound {
     pub problem: Option<String>,
     /// The beginning of the last round without a problem, or else of the first round.
     pub copied_at: Option<Instant>,
+    /// The groups whose members read the same topic in both clusters.
+    pub split_groups: Vec<String>,
 }
 
 /// One pass over the groups.
@@ -54,6 +56,7 @@ struct Round<'a> {
     problem: Option<String>,
     /// Unlike a problem, this leaves the source's offsets known.
     conflict: Option<String>,
+    split_groups: Vec<String>,
     /// A later round may copy what this one could not.
     needs_retry: bool,
     obstacles: BTreeMap<TopicId, String>,
@@ -81,6 +84,7 @@ pub(super) async fn run(link: Arc<Link>) {
             polling: &mut polling,
             problem: None,
             conflict: None,
+            split_groups: Vec::new(),
             needs_retry: false,
             obstacles: BTreeMap::new(),
             local: &mut local,
@@ -97,6 +101,7 @@ pub(super) async fn run(link: Arc<Link>) {
             copied_at: Some(if is_complete && round.conflict.is_none() { began } else { copied_before }),
             problem: round.problem.or(round.conflict),
             resting: round.resting,
+            split_groups: round.split_groups,
         };
         let next_round = (began + INTERVAL).max(Instant::now() + RETRY_PAUSE);
         if !has_read || round.needs_retry {
@@ -133,6 +138,7 @@ impl Round<'_> {
         groups.retain(|id, _| link.broker.groups.shard_of(&image, id).is_ok());
         self.queues.retain(|id, _| groups.contains_key(id));
         self.polling.retain(|id| groups.contains_key(id));
+        let running: Vec<_> = groups.values().filter(|group| may_have_members(group)).cloned().collect();
         if !self.is_awaited {
             self.leave_out_idle(&source, &mut groups, image.data_brokers().count()).await;
         }
@@ -140,6 +146,7 @@ impl Round<'_> {
             let read = self.read(&source, &batch).await;
             if batch.is_queue { self.store_queues(read).await } else { self.store_groups(read).await }
         }
+        self.split_groups = Box::pin(link.split_groups(&source, &running)).await;
         true
     }
 

@@ -88,7 +88,7 @@ impl Readers {
 }
 
 /// Before version 2.6, Kafka lists no states.
-fn may_have_members(group: &GroupListing) -> bool {
+pub(super) fn may_have_members(group: &GroupListing) -> bool {
     group.state != "Empty"
 }
 

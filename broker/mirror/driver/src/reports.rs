@@ -61,6 +61,8 @@ pub struct BrokerReport {
     pub(super) unmirrored: Option<BTreeMap<String, usize>>,
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub(super) groups_at_source: Vec<String>,
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    pub(super) split_groups: Vec<String>,
     /// One entry for each broker that has answered [`Question::Defaults`].
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub(super) defaults: Vec<BTreeMap<String, String>>,
@@ -145,6 +147,7 @@ impl Link {
                 .filter_map(status)
                 .collect(),
             copied_bytes: self.observed.copied_bytes.load(Relaxed),
+            split_groups: self.observed.last_round.lock().split_groups.clone(),
             ..BrokerReport::default()
         };
         for group in self.observed.gate.lock().held_back(now.now_ms) {
@@ -197,6 +200,7 @@ pub(super) async fn gather(
         all.position_obstacles.extend(report.position_obstacles);
         all.unmirrored = all.unmirrored.or(report.unmirrored);
         all.groups_at_source.extend(report.groups_at_source);
+        all.split_groups.extend(report.split_groups);
         all.defaults.extend(report.defaults);
         all.compacted_ends.extend(report.compacted_ends);
         all.led.extend(report.led);

@@ -61,6 +61,8 @@ impl Mirrors {
         topics.sort_by(|a, b| a.name.cmp(&b.name));
         all.warnings.sort();
         all.warnings.dedup();
+        all.split_groups.sort();
+        all.split_groups.dedup();
         let stored =
             image.mirrors().get(&mirror.name).into_iter().flat_map(|mirror| mirror.handovers.values());
         // The deletion of a topic can complete a step, which the next change of the mirror stores.
@@ -83,6 +85,7 @@ impl Mirrors {
             topics,
             handovers,
             groups_at_source: all.groups_at_source,
+            split_groups: all.split_groups,
         };
         let copied = |name: &str| {
             Some(

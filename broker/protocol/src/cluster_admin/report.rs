@@ -143,6 +143,9 @@ pub struct HiddenFindings {
     pub running_lag_ms: Option<i64>,
     /// The longest lag of a group without members.
     pub stopped_lag_ms: Option<i64>,
+    /// The greatest [`GroupReport::uncommitted_age_ms`].
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub uncommitted_age_ms: Option<i64>,
     /// The number of groups that read a partition in which their lag is unknown.
     pub groups_with_unknown_lag: usize,
     /// The number of groups whose unread records were deleted.
@@ -190,6 +193,9 @@ pub struct GroupReport {
     pub lag: Option<i64>,
     /// The age of the oldest unread record, in milliseconds.
     pub lag_ms: Option<i64>,
+    /// The age of the oldest record in its topics, if it has members but has never committed an offset.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub uncommitted_age_ms: Option<i64>,
     /// The number of offsets that were deleted before the group had read them.
     #[serde(default)]
     pub missed_records: i64,

@@ -84,9 +84,19 @@ pub struct MirrorStatus {
     /// The groups whose members read a topic at the source, although its producers have moved here.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub groups_at_source: Vec<String>,
+    /// The groups whose members read the same topic in both clusters.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    pub split_groups: Vec<String>,
 }
 
 impl MirrorStatus {
+    /// False if the source may have grown since it last reported the end of `partition`. The partition's lag is then
+    /// only a lower bound.
+    #[must_use]
+    pub fn knows_source_end(&self, partition: &PartitionStatus) -> bool {
+        self.source_error.is_none() && partition.source_age_ms.is_some_and(|ms| ms <= CAUGHT_UP_MS)
+    }
+
     /// For each partition, the offset beyond which the two logs may have different records.
     #[must_use]
     pub fn shared_ends(&self) -> BTreeMap<TopicPartition, Offset> {

@@ -3,6 +3,7 @@
 use super::{Group, GroupType, Shard};
 use crate::context::Counters;
 use crate::offsets::{Committed, Topics};
+use ottla_metadata::Image;
 use ottla_metadata::diagnostics::MemberName;
 use std::collections::{BTreeMap, BTreeSet};
 use std::ops::Bound;
@@ -69,6 +70,18 @@ impl<'a> GroupSummary<'a> {
         };
         // The first members of a classic group have no subscription until their rebalance ends.
         Some(topics).filter(|topics| self.members > 0 && !topics.is_empty())
+    }
+
+    /// Like [`Self::subscription`], but also for a share group, and empty without members.
+    #[must_use]
+    pub fn topics_in_use(&self, image: &Image) -> BTreeSet<Arc<str>> {
+        match self.group {
+            Group::Share(group) if self.members > 0 => {
+                let topics = group.state.initialized.keys().filter_map(|id| image.topic(*id));
+                topics.map(|topic| topic.name.clone()).collect()
+            }
+            _ => self.subscription().into_iter().flatten().cloned().collect(),
+        }
     }
 }
 

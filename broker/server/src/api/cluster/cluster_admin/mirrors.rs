@@ -42,8 +42,10 @@ async fn describe(
             status.topics.retain(|topic| context.may_describe_topic(&topic.name));
             // These name topics, groups and principals.
             status.started.clear();
-            status.groups_at_source.truncate(1);
-            status.groups_at_source.fill("(needs Alter on the cluster)".to_owned());
+            for groups in [&mut status.groups_at_source, &mut status.split_groups] {
+                groups.truncate(1);
+                groups.fill("(needs Alter on the cluster)".to_owned());
+            }
             for handover in &mut status.handovers {
                 handover.topics.retain(|topic| context.may_describe_topic(topic));
                 handover.unknown_loss.retain(|topic, _| context.may_describe_topic(topic));

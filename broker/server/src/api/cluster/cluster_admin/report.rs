@@ -124,6 +124,7 @@ fn hide_groups(report: &mut BrokerReport, is_visible: impl Fn(&str) -> bool) {
     for group in remove_unless(&mut report.groups, |group| is_visible(&group.group)) {
         let longest = if group.members > 0 { &mut hidden.running_lag_ms } else { &mut hidden.stopped_lag_ms };
         *longest = group.lag_ms.max(*longest);
+        hidden.uncommitted_age_ms = hidden.uncommitted_age_ms.max(group.uncommitted_age_ms);
         hidden.groups_with_missed_records += usize::from(group.missed_records > 0);
     }
     hidden.groups_with_unknown_lag =
