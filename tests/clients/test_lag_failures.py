@@ -73,3 +73,24 @@ def test_the_lag_of_a_group_in_kafka(start_source):
     kafka = start_source("4")
     leave_one_record(kafka.bootstrap)
     assert json.loads(ottla(kafka.bootstrap, "group", "describe", "readers", "-o", "json"))["lag"] == 1
+    for command in ("group list", "group describe readers --members", "cluster info"):
+        ottla(kafka.bootstrap, *command.split())
+    assert " ok " in ottla(kafka.bootstrap, "cluster", "dirs")
+
+
+@pytest.mark.own_security("the proxy speaks plaintext")
+def test_a_command_fails_with_the_reason_if_a_broker_does_not_report(start_source):
+    def fail_reports(exchange):
+        if exchange.key != CLUSTER_ADMIN or b'"describe_broker"' not in exchange.request_frame:
+            return None
+        failure = json.dumps({"failed": {"code": UNKNOWN_SERVER_ERROR, "message": "planted"}}).encode()
+        return framed(exchange.response_frame[:4] + failure)
+
+    source = start_source()
+    leave_one_record(source.bootstrap)
+    parts = {"group list": "readers", "group describe readers --members": "Empty", "cluster dirs": "unknown"}
+    with SourceProxy(source) as proxy:
+        proxy.fault = fail_reports
+        for command, part in parts.items():
+            status, text = ottla(proxy.settings["bootstrap.servers"], *command.split(), check=False)
+            assert status == 1 and part in text and "planted" in text, text

@@ -2,9 +2,11 @@
 
 import re
 import signal
+import time
 
 from playwright.sync_api import expect
 
+from harness import queues
 from harness.brokers import free_ports
 from harness.cluster import Cluster
 from harness.relays import RelayedCluster
@@ -25,13 +27,15 @@ def test_a_stopped_broker_is_reported_and_returns_with_the_sessions(open_page, w
         last.stop()
         assert leaving.at(first).post("/logout").status == 200
         page.goto("/brokers")
-        expect(page.get_by_role("row").filter(has=page.get_by_role("link", name="Broker 3"))).to_contain_text("Down")
+        expect(page.get_by_role("row").filter(has=page.get_by_role("link", name="Broker 3"))).to_contain_text("Fenced")
         assert "Their number is unknown" in staying.at(first).get("/topics/lonely/delete").text
         page.goto("/topics/replicated")
         assert found(page) == ["still here"]
         shows(page, "Not in sync")
         page.goto("/")
         expect(page.locator(".health.bad")).to_contain_text(re.compile("broker 3", re.IGNORECASE))
+        shows(page, "is fenced")
+        shows(page, "On disk\nUnknown")
         expect(page.locator(".finding a.subject").first).to_have_attribute("href", "/brokers")
         last.restart()
         expect(page.locator("#verdict")).to_contain_text("The cluster is healthy", timeout=PATIENCE * 2000)
@@ -88,4 +92,70 @@ def test_the_brokers_are_listed_while_one_hangs_and_without_a_quorum():
         cluster.wait_unlisted(hung.node_id)
         other.kill()
         eventually(lambda: "Running" in row_of(controller), PATIENCE)
-        assert "Down" in row_of(hung) and "Does not respond" in row_of(other)
+        assert "Fenced" in row_of(hung) and "Does not respond" in row_of(other)
+
+
+def test_the_lists_say_that_they_lack_the_share_of_a_missing_coordinator():
+    topics = ("offsets.topic", "transaction.state.log")
+    sizes = {"num.partitions": 3, "replication.factor": 1}
+    settings = {f"{topic}.{key}": size for topic in topics for key, size in sizes.items()}
+    with Cluster(settings=settings, make=Node) as cluster, Data(cluster.bootstrap) as data:
+        data.commit("g", data.create("t"), [0])
+        data.producer("p")
+        visitor = Visitor(cluster.brokers[1])
+        assert "Partitions 1 Internal partitions 6 Groups 1" in visitor.get("/").text
+        cluster.brokers[3].stop()
+        cluster.wait_unlisted(3)
+        assert re.search("Groups (Unknown|At least 1)", visitor.get("/").text)
+        for items in ("groups", "transactions"):
+            text = visitor.get(f"/{items}").text
+            assert f"it lacks the {items} in 1 partition" in text and not re.search(f"No (open )?{items}", text)
+
+
+def lag_in_list(node, path, name):
+    row = re.search(f">{name}<.*?</tr>", Visitor(node).get(path, q=name).body)[0]
+    return re.findall("<td[^>]*>([^<]*)</td>", row)[-1]
+
+
+def test_a_lag_that_leaves_out_partitions_is_marked_in_each_list(node, data, name):
+    def shown():
+        lists = [lag_in_list(node, path, name) for path in ("/groups", "/topics")]
+        figure = re.search("<dt>Lag</dt><dd>([^<]*)", Visitor(node).get("/groups/show", id=name).body)[1]
+        printed = re.search("Lag +(.*)", node.ottla("group", "describe", name))[1]
+        return {*lists, figure, printed.capitalize()}
+
+    data.create(name, partitions=3)
+    data.commit(name, name, [data.write(name, [b"read"])])
+    assert shown() == {"0"}
+    data.write(name, [b"left out"] * 100, partition=2)
+    assert shown() == {"Unknown"}
+    data.write(name, [b"unread"] * 10)
+    assert shown() == {"At least 10"}
+    data.commit(name, name, [1, 0, 0])
+    assert shown() == {"110"}
+
+
+def test_a_graph_draws_no_zero_for_an_unknown_lag(node, data, name):
+    def graph(group):
+        return re.search("<figure.*</figure>", Visitor(node).get("/groups/show", id=group).body)[0]
+
+    empty, unread = data.create(f"{name}-empty"), data.create(f"{name}-unread")
+    data.write(unread, [b"x"])
+    data.join(name, empty, unread)
+    data.join(f"{name}-later", empty)
+    eventually(lambda: "with a peak of 0" in graph(f"{name}-later"), PATIENCE, 0.5)
+    assert "Nothing was measured" in graph(name)
+
+
+def test_the_overview_names_a_paused_queue_and_a_consumer_without_commits():
+    with Node() as node, Data(node.bootstrap) as data:
+        data.write(data.create("jobs"), [b"x"], timestamps=[int(time.time() * 1000) - 8_481_000])
+        queues.configure(data.wire, "jobs", {"ottla.share.topics": "jobs", "ottla.share.paused": "true"})
+        # An earlier release has kept the progress of redrives in such a group.
+        data.commit("jobs.redrive", "jobs", [0])
+        data.join("silent", "jobs")
+        overview = eventually(lambda: "is paused" in (text := Visitor(node).get("/").text) and text, PATIENCE, 0.5)
+        assert re.search('never committed an offset : "silent", although records have waited for up to 2 h', overview)
+        assert "lagging" not in overview.lower()
+        assert "Paused" in Visitor(node).get("/groups", q="jobs").text
+        assert "(jobs-0) would go offline" in Visitor(node).get("/brokers").text

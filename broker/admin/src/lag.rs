@@ -1,6 +1,7 @@
 //! Reads the lag of one consumer group or share group, as [`PartitionLag`] defines it.
 
-use ottla_client::activity::GroupProgress;
+use crate::amount::{Amount, Gap};
+use ottla_client::activity::{GroupActivity, GroupProgress};
 use ottla_client::{Admin, ApiError, ClientError, GroupDescription, Isolation, OffsetSpec, ShareOffset};
 use ottla_metadata::diagnostics::{Remainder, Unread};
 use ottla_types::{ErrorCode, TopicPartition};
@@ -26,6 +27,9 @@ pub struct PartitionProgress {
 #[derive(Debug)]
 pub struct GroupLag {
     pub partitions: Vec<PartitionProgress>,
+    /// The number of further partitions of those topics that are not known to be empty. A group without members has
+    /// no subscription that tells whether it will read them.
+    pub unlisted_partitions: usize,
     pub has_hidden_topics: bool,
 }
 
@@ -33,10 +37,20 @@ impl GroupLag {
     /// The lag in the topics that exist and that the group has not left. Hidden topics make it a lower bound.
     #[must_use]
     pub fn total(&self) -> TotalLag {
+        total_of(self.lags(), self.has_hidden_topics)
+    }
+
+    /// Like [`Self::total`], but the unlisted partitions make it a lower bound too. `None` without any partition.
+    #[must_use]
+    pub fn records(&self) -> Option<Amount> {
+        let unlisted = (self.unlisted_partitions > 0).then_some(PartitionLag::Uncommitted);
+        sum(self.lags().chain(unlisted).map(records_of), self.has_hidden_topics)
+    }
+
+    fn lags(&self) -> impl Iterator<Item = PartitionLag> {
         let is_read =
             |row: &&PartitionProgress| !row.is_left && row.end != Err(ErrorCode::UnknownTopicOrPartition);
-        let visible = self.partitions.iter().filter(is_read).map(|row| row.lag);
-        total_of(visible, self.has_hidden_topics)
+        self.partitions.iter().filter(is_read).map(|row| row.lag)
     }
 }
 
@@ -51,16 +65,53 @@ impl QueueLag {
     /// Counts all unfinished records, with the age of the oldest due one. Hidden topics make both lower bounds.
     #[must_use]
     pub fn total(&self) -> TotalLag {
-        let visible = self.offsets.values().map(|found| match found {
+        total_of(self.lags(), self.has_hidden_topics)
+    }
+
+    /// `None` without any partition.
+    #[must_use]
+    pub fn records(&self) -> Option<Amount> {
+        sum(self.lags().map(records_of), self.has_hidden_topics)
+    }
+
+    fn lags(&self) -> impl Iterator<Item = PartitionLag> {
+        self.offsets.values().map(|found| match found {
             Ok(ShareOffset { lag: Some(records), due, .. }) => {
                 let age_ms = due.as_ref().and_then(|due| due.oldest_age_ms);
                 PartitionLag::Exact(Unread { records: *records, age_ms })
             }
             Ok(_) => PartitionLag::Uncommitted,
             Err(_) => PartitionLag::Unanswered,
-        });
-        total_of(visible, self.has_hidden_topics)
+        })
     }
+}
+
+/// The lag of a listed group in each of its visible topics.
+pub fn by_topic(group: &GroupActivity) -> impl Iterator<Item = (&String, Amount)> {
+    group.lags.iter().map(|(topic, records)| {
+        let gap = group.topics_lacking_offsets.contains(topic).then_some(Gap::NoOffset);
+        let unknown = Amount::Unknown(gap.unwrap_or(Gap::NotMeasured));
+        (topic, records.map_or(unknown, |records| Amount::of(records, gap)))
+    })
+}
+
+/// `None` if the group has no topic.
+#[must_use]
+pub fn of_listed(group: &GroupActivity) -> Option<Amount> {
+    sum(by_topic(group).map(|(_, lag)| lag), group.has_hidden_topics)
+}
+
+fn records_of(lag: PartitionLag) -> Amount {
+    match lag {
+        PartitionLag::Exact(unread) => Amount::Exact(unread.records.unsigned_abs()),
+        PartitionLag::AtLeast(unread) => Amount::of(unread.records.unsigned_abs(), Some(Gap::NoOffset)),
+        PartitionLag::Uncommitted | PartitionLag::BeyondEnd => Amount::Unknown(Gap::NoOffset),
+        PartitionLag::Unanswered => Amount::Unknown(Gap::SilentLeader),
+    }
+}
+
+fn sum(visible: impl Iterator<Item = Amount>, has_hidden_topics: bool) -> Option<Amount> {
+    visible.chain(has_hidden_topics.then_some(Amount::Unknown(Gap::HiddenTopics))).reduce(Amount::plus)
 }
 
 /// The hidden topics count like one partition whose offset is not known.
@@ -90,7 +141,14 @@ pub async fn of_group(
         committed.keys().chain(readers.keys().copied()).cloned().collect();
     all.extend(progress.uncommitted.iter().map(|(topic, partition)| TopicPartition::new(topic, *partition)));
     let topics: BTreeSet<String> = all.iter().map(|at| at.topic.clone()).collect();
-    admin.client().refresh(Some(&Vec::from_iter(topics))).await?;
+    let metadata = admin.client().refresh(Some(&Vec::from_iter(topics))).await?;
+    let mut unlisted = Vec::new();
+    for topic in metadata.topics.iter().filter(|_| group.members.is_empty()) {
+        let Some(name) = &topic.name else { continue };
+        let partitions =
+            topic.partitions.iter().map(|row| TopicPartition::new(name.as_str(), row.partition_index));
+        unlisted.extend(partitions.filter(|at| !all.contains(at)));
+    }
     let ends = admin.offsets_of(&Vec::from_iter(all), OffsetSpec::Latest, Isolation::ReadUncommitted).await;
     let finished: BTreeMap<TopicPartition, i64> = progress
         .finished
@@ -112,7 +170,16 @@ pub async fn of_group(
             end,
         }
     });
-    Ok(GroupLag { partitions: rows.collect(), has_hidden_topics: progress.has_hidden_topics })
+    let partitions = rows.collect();
+    let unlisted_partitions = count_filled(admin, &unlisted).await;
+    Ok(GroupLag { partitions, unlisted_partitions, has_hidden_topics: progress.has_hidden_topics })
+}
+
+/// Counts the partitions that are not known to be empty.
+async fn count_filled(admin: &Admin, partitions: &[TopicPartition]) -> usize {
+    let find = |spec| admin.offsets_of(partitions, spec, Isolation::ReadUncommitted);
+    let (starts, ends) = tokio::join!(find(OffsetSpec::Earliest), find(OffsetSpec::Latest));
+    ends.iter().filter(|(at, end)| end.is_err() || starts.get(*at) != Some(*end)).count()
 }
 
 /// Kafka reports no progress. The lag is then the plain subtraction in all visible topics.

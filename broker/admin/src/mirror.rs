@@ -1,10 +1,11 @@
 //! Sums up the progress of a mirror, and estimates its rate and remaining time from consecutive reports.
 
+use crate::amount::{Amount, Gap};
 use crate::handover::{next_action, progress, unknown_loss};
 use crate::text::abbreviate;
 use crate::text::{bytes, count};
 use crate::time;
-use ottla_client::mirror::{MirrorState, MirrorStatus, PartitionStatus};
+use ottla_client::mirror::{MirrorState, MirrorStatus, PartitionStatus, TopicStatus};
 use ottla_types::mirror::Intent;
 use serde_json::json;
 use std::collections::{BTreeMap, VecDeque};
@@ -28,7 +29,7 @@ pub struct Trend {
 
 impl Trend {
     pub fn observe(&mut self, status: &MirrorStatus) {
-        match total_lag(status) {
+        match total_lag(status).lower_bound().filter(|_| status.source_error.is_none()) {
             Some(lag) => self.add(Sample { at: Instant::now(), copied_bytes: status.copied_bytes, lag }),
             None => self.samples.clear(),
         }
@@ -78,13 +79,22 @@ pub fn states(status: &MirrorStatus) -> String {
     counts.reduce(|all, next| format!("{all}, {next}")).unwrap_or_else(|| "no topics".to_owned())
 }
 
-/// The offsets that remain to be copied, or `None` if that is unknown for a partition.
-pub fn total_lag(status: &MirrorStatus) -> Option<u64> {
-    partitions(status).map(|(_, partition)| remaining(partition)).sum()
+/// The offsets that remain to be copied.
+pub fn total_lag(status: &MirrorStatus) -> Amount {
+    status.topics.iter().map(|topic| topic_lag(status, topic)).sum()
 }
 
-pub fn remaining(partition: &PartitionStatus) -> Option<u64> {
-    if partition.state >= MirrorState::Stopping { Some(0) } else { partition.lag() }
+pub fn topic_lag(status: &MirrorStatus, topic: &TopicStatus) -> Amount {
+    topic.partitions.iter().map(|partition| partition_lag(status, partition)).sum()
+}
+
+pub fn partition_lag(status: &MirrorStatus, partition: &PartitionStatus) -> Amount {
+    match partition.lag() {
+        _ if partition.state >= MirrorState::Stopping => Amount::Exact(0),
+        Some(lag) => Amount::of(lag, (!status.knows_source_end(partition)).then_some(Gap::SilentSource)),
+        None if partition.end_offset.is_none() => Amount::Unknown(Gap::SilentLeader),
+        None => Amount::Unknown(Gap::SilentSource),
+    }
 }
 
 pub fn is_caught_up(status: &MirrorStatus) -> bool {
@@ -94,7 +104,11 @@ pub fn is_caught_up(status: &MirrorStatus) -> bool {
 }
 
 pub fn summary(status: &MirrorStatus, trend: &Trend) -> String {
-    let Some(lag) = total_lag(status) else { return "the lag is unknown".to_owned() };
+    let total = total_lag(status);
+    let Some(lag) = total.lower_bound().filter(|_| status.source_error.is_none() || total.gap().is_none())
+    else {
+        return total.explain("the lag").expect("only an amount with a gap is left out");
+    };
     let obstacle = partitions(status).find_map(|it| it.1.waiting_for.as_deref());
     let outlook = match trend.remaining_ms() {
         _ if is_caught_up(status) => "caught up".to_owned(),
@@ -108,7 +122,8 @@ pub fn summary(status: &MirrorStatus, trend: &Trend) -> String {
         None => "the lag is not shrinking".to_owned(),
     };
     let rate = trend.bytes_per_second().map(|rate| format!(" at {}/s", bytes(rate))).unwrap_or_default();
-    format!("{} copied{rate}, lag {}, {outlook}", bytes(status.copied_bytes), count(lag as usize, "offset"))
+    let lag = total.format(|offsets| count(offsets as usize, "offset"));
+    format!("{} copied{rate}, lag {lag}, {outlook}", bytes(status.copied_bytes))
 }
 
 /// One line for each condition that may need attention.
@@ -140,6 +155,12 @@ pub fn notices(status: &MirrorStatus) -> Vec<String> {
         if handover.intent == Intent::Failover {
             lines.extend(unknown_loss(handover));
         }
+    }
+    if !status.split_groups.is_empty() {
+        let groups = abbreviate(&status.split_groups);
+        lines.push(format!(
+            "warning: groups have members in both clusters, and process records twice: {groups}"
+        ));
     }
     lines.extend(aborted(status));
     lines.extend(different_starts(status));
@@ -217,6 +238,23 @@ mod tests {
         assert_eq!(estimate(&[(0, 100)]), (None, None));
         assert_eq!(estimate(&[(0, 100), (500, 120)]), (Some(500), None));
         assert_eq!(estimate(&[(0, 100), (500, 95), (1000, 80)]), (Some(500), Some(8000)));
+    }
+
+    #[test]
+    fn the_last_end_of_a_silent_source_gives_only_a_lower_bound() {
+        let shown = |source_end_offset, source_age_ms, source_error: Option<&str>| {
+            let (end_offset, source_age_ms) = (Some(7), Some(source_age_ms));
+            let partition =
+                PartitionStatus { end_offset, source_end_offset, source_age_ms, ..Default::default() };
+            let topics = vec![TopicStatus { partitions: vec![partition], ..Default::default() }];
+            let source_error = source_error.map(str::to_owned);
+            total_lag(&MirrorStatus { topics, source_error, ..Default::default() }).to_string()
+        };
+        assert_eq!(shown(Some(7), 500, None), "0");
+        assert_eq!(shown(Some(7), 500, Some("refused")), "unknown");
+        assert_eq!(shown(Some(7), 60_000, None), "unknown");
+        assert_eq!(shown(Some(9), 60_000, None), "at least 2");
+        assert_eq!(shown(None, 0, None), "unknown");
     }
 
     #[test]

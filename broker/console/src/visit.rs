@@ -8,6 +8,7 @@ use crate::login::Identity;
 use crate::pages::needs;
 use crate::params::Params;
 use crate::view::empty;
+use crate::view::format::count;
 use futures::future::join_all;
 use maud::Markup;
 use ottla_client::activity::{Activity, ManagedKind, ManagedResources, Query};
@@ -27,7 +28,7 @@ pub struct Visit {
     pub params: Params,
     pub client: Rc<UserClient>,
     pub missing: MissingBrokers,
-    /// Says what the page leaves out for lack of memory.
+    /// Says what the page leaves out for other reasons than a missing broker.
     pub omissions: RefCell<Vec<String>>,
     pub rights: Cell<needs::Known>,
     /// The request's place among those of its user, and among all.
@@ -81,6 +82,20 @@ impl Visit {
             .chain(self.missing.warning())
             .chain(self.omissions.borrow().clone())
             .collect()
+    }
+
+    /// Warns and returns false if partitions of the internal `topic` have no leader, so that no broker lists their
+    /// `items`.
+    pub fn check_coordinators(&self, topic: &str, items: &str) -> bool {
+        let leaderless = self.app.gateway.count_leaderless(topic);
+        if leaderless > 0 {
+            let partitions = count(leaderless, "partition");
+            let warning = format!(
+                "This page is incomplete: it lacks the {items} in {partitions} of {topic} without a leader."
+            );
+            self.omissions.borrow_mut().push(warning);
+        }
+        leaderless == 0
     }
 
     /// The empty state of a list to which every broker contributes.

@@ -80,6 +80,13 @@ impl Gateway {
         self.lease.check(&self.metadata.image()).is_err()
     }
 
+    /// The number of partitions of an internal topic whose coordinator is missing.
+    pub fn count_leaderless(&self, topic: &str) -> usize {
+        let image = self.metadata.image();
+        let partitions = image.topic_by_name(topic).into_iter().flat_map(|topic| topic.partitions.iter());
+        partitions.filter(|partition| partition.leader.is_none()).count()
+    }
+
     pub fn memory(&self) -> &MemoryBudget {
         &self.broker.memory
     }

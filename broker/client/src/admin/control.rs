@@ -46,6 +46,23 @@ impl Admin {
         }
     }
 
+    /// Awaits a request that only Ottla knows. Returns `None` if repeating it would never give an answer, because the
+    /// brokers are Kafka or too old, or because the user lacks the permission on the cluster.
+    pub async fn if_offered<T>(
+        &self,
+        request: impl Future<Output = Result<T, ClientError>>,
+    ) -> Result<Option<T>, ClientError> {
+        use ErrorCode::{ClusterAuthorizationFailed, InvalidRequest, UnsupportedVersion};
+        // Kafka would close the connection, which cannot be told from a failure.
+        if !self.client().any().await?.is_ottla() {
+            return Ok(None);
+        }
+        request.await.map(Some).or_else(|error| match error.code() {
+            Some(ClusterAuthorizationFailed | InvalidRequest | UnsupportedVersion) => Ok(None),
+            _ => Err(error),
+        })
+    }
+
     /// Like [`Admin::check_metadata`], for the broker with this id.
     pub async fn check_metadata_of(&self, broker: i32) -> Result<MetadataState, ClientError> {
         let what = format!("the state of the metadata of broker {broker}");

@@ -18,7 +18,8 @@ use ottla_client::activity::Query;
 use ottla_client::balance::Status;
 use ottla_client::{Admin, BrokerReport};
 use ottla_client::{
-    BrokerStatus, ClientError, ConfigResource, LogDir, PermitDecision, PermitRequest, ResourceKind,
+    BrokerStatus, ClientError, ClusterStatus, ConfigResource, LogDir, PermitDecision, PermitRequest,
+    ResourceKind,
 };
 use ottla_types::ErrorCode;
 use std::collections::{BTreeMap, BTreeSet};
@@ -40,7 +41,7 @@ pub async fn list(visit: &Visit) -> Result<Page> {
             td { a href={ "/brokers/" (broker.id) } { "Broker " (broker.id) } small { (broker.address) } }
             td {
                 @if !broker.fenced && visit.missing.contains(broker.id) { (silent()) }
-                @else { (state(broker, status.controller)) }
+                @else { (state(broker, &status)) }
             }
             td { (or_dash(broker.rack.as_ref())) }
             (number_cell(Some(broker.leaders)))
@@ -76,7 +77,7 @@ async fn without_controller(visit: &Visit, disks: &BTreeMap<i32, Disks>, error: 
         td {
             @if visit.missing.contains(broker.id) { (silent()) }
             @else if disks.contains_key(&broker.id) { (badge(Tone::Neutral, "Running")) }
-            @else { (badge(Tone::Bad, "Down")) }
+            @else { (badge(Tone::Bad, "Fenced")) }
         }
         (disks_cell(disks.get(&broker.id)))
     } } };
@@ -101,13 +102,15 @@ async fn disks_of(admin: &Admin, id: i32) -> std::result::Result<Disks, ClientEr
     Ok((admin.describe_log_dirs(id, Some(&[])).await?, admin.broker_report(id).await?))
 }
 
-fn state(broker: &BrokerStatus, controller: i32) -> Markup {
+/// Uses the words of the health check, by which a broker is fenced and a dedicated controller is down.
+fn state(broker: &BrokerStatus, cluster: &ClusterStatus) -> Markup {
     html! {
-        @if broker.fenced { (badge(Tone::Bad, "Down")) }
+        @if broker.fenced && cluster.controllers.contains(broker) { (badge(Tone::Bad, "Down")) }
+        @else if broker.fenced { (badge(Tone::Bad, "Fenced")) }
         @else if broker.stopping { (badge(Tone::Warning, "Stopping")) }
         @else if broker.is_caught_up() { (badge(Tone::Good, "Ready")) }
         @else { (badge(Tone::Warning, "Catching up")) }
-        @if broker.id == controller { " " (badge(Tone::Neutral, "Controller")) }
+        @if broker.id == cluster.controller { " " (badge(Tone::Neutral, "Controller")) }
         @if broker.cordoned { " " (badge(Tone::Warning, "Cordoned")) }
     }
 }
@@ -118,7 +121,9 @@ fn disk(dir: &LogDir, report: &BrokerReport) -> Markup {
     let is_hung = report.offline_directories.iter().any(|(path, _)| *path == dir.path);
     html! { div title=(dir.path) {
         @if dir.error != ErrorCode::None { (badge(Tone::Bad, "Offline")) }
-        @else if is_hung { (badge(Tone::Bad, "Hung")) } @else {
+        @else if is_hung { (badge(Tone::Bad, "Hung")) }
+        @else if dir.total_bytes < 0 || dir.usable_bytes < 0 { "The broker cannot measure its space" }
+        @else {
             progress.warning[free < total / 10].bad[is_full]
                 max=(total) value=(total.saturating_sub(free)) aria-label="Used space" {}
             @if is_full { " " (badge(Tone::Bad, "Full")) }
@@ -163,7 +168,7 @@ async fn restart(visit: &Visit, admin: &Admin, broker: &BrokerStatus) -> Markup 
             },
             None => "Permitted",
         },
-        Err(_) => "–",
+        Err(error) => { "Unknown" small { (Error::from(error).message) } },
     } }
 }
 
@@ -225,15 +230,18 @@ pub async fn page(visit: &Visit, id: &str) -> Result<Page> {
     let broker = broker.ok_or_else(|| Error::not_found("No broker with this id is registered."))?;
     let details = async {
         let (dirs, report) = disks_of(&admin, broker.id).await?;
-        let history =
-            [admin.activity(broker.id, Query::Traffic { topic: None, period }).await.unwrap_or_default()];
+        let graphs = match admin.activity(broker.id, Query::Traffic { topic: None, period }).await {
+            Ok(activity) => {
+                let history = [activity];
+                html! { (graph::traffic(&history, period)) (graph::latency(&history, period)) }
+            }
+            Err(error) => graph::unavailable(error),
+        };
         let entries = admin
             .describe_configs(&ConfigResource { kind: ResourceKind::Broker, name: id.to_owned() }, None, true)
             .await;
         Result::Ok(html! {
-            (graph::section(visit, "Traffic", html! {
-                (graph::traffic(&history, period)) (graph::latency(&history, period))
-            }))
+            (graph::section(visit, "Traffic", graphs))
             (section(
                 "Disks",
                 table(&["Directory", "Space"], html! {
@@ -251,14 +259,14 @@ pub async fn page(visit: &Visit, id: &str) -> Result<Page> {
     };
     let body = html! {
         p.summary {
-            (state(broker, status.controller))
+            (state(broker, &status))
             span { (broker.address) }
             @if let Some(rack) = &broker.rack { span { "Rack " (rack) } }
             span { "Version " (broker.version) }
         }
         @if broker.fenced {
             (empty(
-                "This broker is down",
+                "This node takes no part in the cluster",
                 &format!(
                     "Its last heartbeat was {} ago. Start it, or check its log.",
                     time::format_duration(broker.silent_ms),

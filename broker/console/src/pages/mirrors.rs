@@ -5,26 +5,26 @@ use crate::params::url;
 use crate::view::format::{capitalized, or_dash};
 use crate::view::layout::Page;
 use crate::view::list::{Column, List};
-use crate::view::{Tone, badge, empty, name, notice, number_cell, table, topic_link};
+use crate::view::{Tone, amount_cell, badge, empty, name, notice, table, topic_link};
 use crate::visit::Visit;
 use maud::{Markup, html};
-use ottla_admin::mirror::{notices, remaining, states, summary};
+use ottla_admin::amount::Amount;
+use ottla_admin::mirror::{notices, states, summary, topic_lag, total_lag};
 use ottla_admin::time;
 use ottla_client::mirror::{MirrorState, MirrorStatus, TopicStatus};
 
 const SHOWN_NOTICES: usize = 10;
 
-const COLUMNS: [Column<TopicStatus>; 5] = [
-    Column::Text("Topic", |topic| &topic.name),
-    Column::Text("State", |topic| topic.state().name()),
-    Column::Plain("Offsets copied"),
-    Column::Number("Lag", lag),
-    Column::Number("Behind by", TopicStatus::lag_ms),
-];
+/// A topic with its lag.
+type Row = (TopicStatus, Amount);
 
-fn lag(topic: &TopicStatus) -> Option<u64> {
-    topic.partitions.iter().try_fold(0, |sum, it| Some(remaining(it)?.saturating_add(sum)))
-}
+const COLUMNS: [Column<Row>; 5] = [
+    Column::Text("Topic", |(topic, _)| &topic.name),
+    Column::Text("State", |(topic, _)| topic.state().name()),
+    Column::Plain("Offsets copied"),
+    Column::Number("Lag", |(_, lag)| lag.lower_bound()),
+    Column::Number("Behind by", |(topic, _)| topic.lag_ms()),
+];
 
 /// The estimate improves as the page refreshes.
 fn progress(visit: &Visit, mirror: &MirrorStatus) -> String {
@@ -43,10 +43,11 @@ fn source(mirror: &MirrorStatus) -> Markup {
     }
 }
 
-fn tone(state: MirrorState) -> Tone {
+/// A copy is in order only while its lag is known.
+fn tone(state: MirrorState, lag: Amount) -> Tone {
     match state {
         MirrorState::Failed => Tone::Bad,
-        MirrorState::Mirroring => Tone::Good,
+        MirrorState::Mirroring if lag.gap().is_none() => Tone::Good,
         MirrorState::Stopped => Tone::Neutral,
         _ => Tone::Warning,
     }
@@ -59,7 +60,10 @@ pub async fn list(visit: &Visit) -> Result<Page> {
         td { (source(mirror)) }
         td {
             (badge(
-                mirror.topics.iter().map(TopicStatus::state).min().map_or(Tone::Neutral, tone),
+                mirror.topics.iter().map(TopicStatus::state).min().map_or(
+                    Tone::Neutral,
+                    |state| tone(state, total_lag(mirror)),
+                ),
                 &states(mirror).to_lowercase(),
             ))
         }
@@ -78,7 +82,8 @@ pub async fn list(visit: &Visit) -> Result<Page> {
 
 pub async fn page(visit: &Visit) -> Result<Page> {
     let mirror = visit.admin().mirror(visit.params.text("id")).await?;
-    let list = List::new(visit, &COLUMNS, mirror.topics.clone());
+    let rows = mirror.topics.iter().map(|topic| (topic.clone(), topic_lag(&mirror, topic)));
+    let list = List::new(visit, &COLUMNS, rows.collect());
     let body = html! {
         p.summary { span { "From " (source(&mirror)) } span { (progress(visit, &mirror)) } }
         div.stack {
@@ -87,7 +92,7 @@ pub async fn page(visit: &Visit) -> Result<Page> {
             }
         }
         (list.filter("Filter topics", html! {}))
-        (list.table(empty("No topics yet", "Choose them with `ottla mirror start`."), |topic| {
+        (list.table(empty("No topics yet", "Choose them with `ottla mirror start`."), |(topic, lag)| {
             let copied: f64 = topic.partitions.iter().filter_map(
                 |it| it.end_offset
             ).map(|end| end as f64).sum();
@@ -95,16 +100,16 @@ pub async fn page(visit: &Visit) -> Result<Page> {
                 td { (topic_link(&topic.name)) }
                 td {
                     (badge(
-                        tone(topic.state()),
+                        tone(topic.state(), *lag),
                         &capitalized(&topic.state().name().to_lowercase().replace('_', " ")),
                     ))
                 }
                 td {
-                    @if let Some(lag) = lag(topic) {
+                    @if let Some(lag) = lag.exact() {
                         progress value=((copied + 1.0) / (copied + 1.0 + lag as f64)) aria-label="Copied" {}
                     }
                 }
-                (number_cell(lag(topic)))
+                (amount_cell(Some(*lag)))
                 td.number { (or_dash(topic.lag_ms().map(time::format_duration))) }
             }
         }))

@@ -36,20 +36,22 @@ pub async fn page(visit: &Visit) -> Result<Page> {
             );
         }
     };
-    topics.retain(|row| !row.topic.is_internal);
+    let internal: Vec<_> = topics.extract_if(.., |row| row.topic.is_internal).collect();
     topics.sort_by_key(|row| {
         Reverse((row.activity.traffic.map(|[a, b]| a.saturating_add(b)), row.activity.bytes))
     });
-    groups.sort_by_key(|group| Reverse(groups::total_lag(group)));
+    groups.sort_by_key(|group| Reverse(groups::counted_lag(group)));
     let size: Option<u64> = topics.iter().map(|row| row.is_measured.then_some(row.activity.bytes)).sum();
     let body = html! {
         (health)
         (figures(&[
             ("Live brokers", number(history.len())),
             ("Topics", number(topics.len())),
-            ("Partitions", number(topics.iter().map(|row| row.topic.partitions.len()).sum::<usize>())),
-            ("Groups", format::or_dash(visit.missing.is_empty().then(|| number(group_count)))),
-            ("On disk", format::or_dash(size.map(text::bytes))),
+            ("Partitions", count_partitions(&topics)),
+            // The findings count these too.
+            ("Internal partitions", count_partitions(&internal)),
+            ("Groups", format::amount(group_count)),
+            ("On disk", size.map_or_else(|| "Unknown".to_owned(), text::bytes)),
         ]))
         (graph::section(visit, "Traffic", html! {
             (graph::traffic(&history, period))
@@ -68,6 +70,10 @@ pub async fn page(visit: &Visit) -> Result<Page> {
         @if topics.is_empty() { (form::link(visit, "New topic", "/new-topic")) }
     };
     Ok(Page::new("Overview", body).with_actions(actions).live())
+}
+
+fn count_partitions(topics: &[topics::list::Row]) -> String {
+    number(topics.iter().map(|row| row.topic.partitions.len()).sum::<usize>())
 }
 
 async fn check(visit: &Visit) -> Markup {

@@ -14,7 +14,7 @@ use ottla_access::gateway::Listing;
 use ottla_admin::time;
 use ottla_admin::transactions::{self, is_open};
 use ottla_client::{TransactionFilter, TransactionListing};
-use ottla_types::TopicPartition;
+use ottla_types::{ErrorCode, TRANSACTIONS_TOPIC, TopicPartition};
 use std::collections::BTreeMap;
 
 const BACK: &str = "/transactions";
@@ -50,6 +50,12 @@ pub async fn list(visit: &Visit) -> Result<Page> {
             .map(|it| admin.describe_transaction(&it.transactional_id)),
     )
     .await;
+    visit.check_coordinators(TRANSACTIONS_TOPIC, "transactions");
+    let mut failures = open.iter().filter_map(|described| described.as_ref().err());
+    if let Some(error) = failures.find(|error| error.code() != Some(ErrorCode::TransactionalIdNotFound)) {
+        let cause = Error::from(error.clone()).message;
+        visit.omissions.borrow_mut().push(format!("The details of some transactions are unknown. {cause}"));
+    }
     let none = visit.none_anywhere(
         if shows_all { "No transactions" } else { "No open transactions" },
         "A producer with a `transactional.id` appears here.",

@@ -1,5 +1,6 @@
 //! Formats numbers and times for pages.
 
+use ottla_admin::amount::Amount;
 use ottla_admin::{text, time};
 
 pub fn or_dash(value: Option<impl ToString>) -> String {
@@ -14,6 +15,10 @@ pub fn number(value: impl TryInto<i128>) -> String {
         text.insert(at, ',');
     }
     text
+}
+
+pub fn amount(amount: Amount) -> String {
+    capitalized(&amount.format(number))
 }
 
 pub fn count(value: impl TryInto<i128>, thing: &str) -> String {

@@ -1,10 +1,12 @@
 //! Draws series as SVG. The labels are HTML, so that they keep their size at every width.
 
 use super::format::{self, or_dash};
-use super::tabs;
+use super::{Tone, notice, tabs};
+use crate::error::Error;
 use crate::visit::Visit;
 use maud::{Markup, html};
 use ottla_admin::time::format_duration;
+use ottla_client::ClientError;
 use ottla_client::activity::{Activity, POINTS, Period, Series, merge};
 use std::fmt::Write;
 
@@ -24,6 +26,11 @@ pub fn period(visit: &Visit) -> Period {
 pub fn section(visit: &Visit, title: &str, graphs: Markup) -> Markup {
     let links = PERIODS.map(|(it, key, title)| (title, visit.url(&[("period", key)]), it == period(visit)));
     html! { section { div.heading { h2 { (title) } (tabs("Period", &links)) } div.graphs { (graphs) } } }
+}
+
+/// Takes the place of the graphs whose history could not be read.
+pub fn unavailable(error: ClientError) -> Markup {
+    notice(Tone::Warning, &format!("The history is unknown. {}", Error::from(error).message))
 }
 
 /// Combines one series of all brokers.

@@ -8,6 +8,7 @@ pub mod list;
 
 use crate::params::url;
 use maud::{Markup, Render, html};
+use ottla_admin::amount::Amount;
 use ottla_admin::escape;
 
 /// The meaning of a colour. The text always says the same.
@@ -101,6 +102,12 @@ fn table_with(headings: Markup, rows: Markup) -> Markup {
 
 pub fn number_cell(value: Option<impl TryInto<i128>>) -> Markup {
     html! { td.number { (format::or_dash(value.map(format::number))) } }
+}
+
+/// `None` stands for a row that has nothing to count.
+pub fn amount_cell(amount: Option<Amount>) -> Markup {
+    let reason = amount.and_then(Amount::gap).map(|gap| format!("Because {gap}"));
+    html! { td.number title=[reason] { (format::or_dash(amount.map(format::amount))) } }
 }
 
 /// Links of which one may be the current page.

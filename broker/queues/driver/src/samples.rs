@@ -159,12 +159,15 @@ impl Queues {
         groups
     }
 
-    /// The unfinished records of each group in each topic at the last sample, if they are known.
-    pub fn lags(&self) -> BTreeMap<(Arc<str>, Arc<str>), Option<i64>> {
+    /// The lag of each group in the partitions of each topic, at the last sample.
+    pub fn lags(&self) -> BTreeMap<(Arc<str>, Arc<str>), Vec<PartitionLag>> {
         let mut lags = BTreeMap::new();
         for (group, samples) in self.samples_by_group() {
             for of_topic in by_topic(&samples) {
-                lags.insert((group.clone(), of_topic[0].topic.clone()), total_lag(of_topic).records);
+                lags.insert(
+                    (group.clone(), of_topic[0].topic.clone()),
+                    of_topic.iter().map(Sample::lag).collect(),
+                );
             }
         }
         lags

@@ -4,11 +4,11 @@
 //! limit. Groups with members come first, and abandoned ones last. A response counts what it lacks.
 
 use super::Monitor;
+use super::topic_lag::{FilledPartitions, TopicLag};
 use ottla_groups::QueueLags;
 use ottla_groups::positions::{Position, least_positions, positions};
 use ottla_groups_core::coordinator::{GroupSummary, GroupType};
 use ottla_metadata::Image;
-use ottla_metadata::diagnostics::TotalLag;
 use ottla_metadata::memory::{Charge, Use};
 use ottla_node::process::blocking;
 use ottla_protocol::cluster_admin::activity::{Activity, GroupActivity};
@@ -26,7 +26,7 @@ const RESPONSES_DIVISOR: usize = 128;
 /// unless that leaves a broker less than this.
 const LEAST_RESPONSE_BYTES: usize = 128 << 10;
 const ROW_BYTES: usize = 128;
-const ROW_TOPIC_BYTES: usize = 32;
+const ROW_TOPIC_BYTES: usize = size_of::<TopicLag>();
 /// The memory for measuring the lag at one position.
 const POSITION_BYTES: usize = 256;
 const RESPONSE_ROW_BYTES: usize = 256;
@@ -53,7 +53,7 @@ pub(super) struct Row {
     kind: GroupType,
     state: &'static str,
     members: usize,
-    pub lags: Vec<(Arc<str>, Option<u64>)>,
+    pub lags: Vec<TopicLag>,
     is_measured: bool,
 }
 
@@ -116,7 +116,7 @@ impl Draft {
             self.positions.extend(positions(image, group).into_iter().filter(|position| !position.is_left));
             self.measured.push((self.rows.len(), start..self.positions.len()));
         } else {
-            lags = topics.into_iter().map(|topic| (topic.clone(), None)).collect();
+            lags = topics.into_iter().map(|topic| TopicLag::unmeasured(topic.clone())).collect();
         }
         let GroupSummary { group_type: kind, state, members, .. } = *group;
         let is_paused = kind == GroupType::Share && is_paused(image, group.group_id);
@@ -131,7 +131,7 @@ impl Draft {
 
 impl Row {
     fn rank(&self) -> Reverse<(bool, u64)> {
-        let lag = self.lags.iter().filter_map(|(_, lag)| *lag).fold(0, u64::saturating_add);
+        let lag = self.lags.iter().filter_map(|lag| lag.records).fold(0, u64::saturating_add);
         Reverse((self.members > 0, lag))
     }
 
@@ -143,15 +143,16 @@ impl Row {
     }
 
     fn describe(&self, selection: &Selection<'_>) -> GroupActivity {
-        let wanted =
-            self.lags.iter().filter(|(name, _)| selection.topic.is_none_or(|topic| **name == *topic));
-        let (visible, hidden): (Vec<_>, Vec<_>) = wanted.partition(|(name, _)| (selection.sees_topic)(name));
+        let wanted = self.lags.iter().filter(|lag| selection.topic.is_none_or(|topic| *lag.topic == *topic));
+        let (visible, hidden): (Vec<_>, Vec<_>) = wanted.partition(|lag| (selection.sees_topic)(&lag.topic));
+        let lacking_offsets = visible.iter().filter(|lag| lag.lacks_offsets);
         GroupActivity {
             id: self.id.to_string(),
             kind: self.kind.name().to_owned(),
             state: self.state.to_owned(),
             members: self.members,
-            lags: visible.into_iter().map(|(name, lag)| (name.to_string(), *lag)).collect(),
+            lags: visible.iter().map(|lag| (lag.topic.to_string(), lag.records)).collect(),
+            topics_lacking_offsets: lacking_offsets.map(|lag| lag.topic.to_string()).collect(),
             has_hidden_topics: !hidden.is_empty(),
         }
     }
@@ -164,7 +165,7 @@ impl GroupList {
         }
         let text = selection.text.trim().to_lowercase();
         let reads_topic =
-            |row: &Row| selection.topic.is_none_or(|topic| row.lags.iter().any(|lag| *lag.0 == *topic));
+            |row: &Row| selection.topic.is_none_or(|topic| row.lags.iter().any(|lag| *lag.topic == *topic));
         let selected =
             |row: &&Row| reads_topic(row) && row.contains(&text) && (selection.sees_group)(&row.id);
         let mut activity = Activity { groups_left_out: self.left_out, ..Activity::default() };
@@ -175,7 +176,8 @@ impl GroupList {
                 continue;
             }
             let group = row.describe(selection);
-            let topics = group.lags.iter().map(|(topic, _)| RESPONSE_TOPIC_BYTES + topic.len());
+            let topics = group.lags.iter().map(|(topic, _)| topic).chain(&group.topics_lacking_offsets);
+            let topics = topics.map(|topic| RESPONSE_TOPIC_BYTES + topic.len());
             bytes += RESPONSE_ROW_BYTES + group.id.len() + topics.sum::<usize>();
             activity.groups_unmeasured += usize::from(!row.is_measured);
             activity.groups.push(group);
@@ -239,12 +241,14 @@ impl Monitor {
 
     async fn measure(&self, draft: Draft) -> Vec<Row> {
         let Draft { mut rows, positions, measured, .. } = draft;
-        let lags = self.lag.measure(&positions).await;
+        let of_groups = measured.iter().map(|(_, range)| &positions[range.clone()]).collect();
+        let (lags, filled) =
+            tokio::join!(biased; self.lag.measure(&positions), FilledPartitions::find(&self.lag, of_groups));
         for (index, range) in measured {
             let mut lags = lags[range.clone()].iter().map(|(lag, _)| *lag);
             for of_topic in positions[range].chunk_by(|a, b| a.topic == b.topic) {
-                let records = TotalLag::of(lags.by_ref().take(of_topic.len())).records;
-                rows[index].lags.push((of_topic[0].topic.clone(), records.map(i64::unsigned_abs)));
+                let partitions = lags.by_ref().take(of_topic.len()).chain(filled.left_out_by(of_topic));
+                rows[index].lags.push(TopicLag::of(of_topic[0].topic.clone(), &Vec::from_iter(partitions)));
             }
         }
         rows.sort_unstable_by(|a, b| a.id.cmp(&b.id));
@@ -252,9 +256,9 @@ impl Monitor {
         rows.dedup_by(|a, b| a.id == b.id);
         let polled = self.queues.polled_groups();
         rows.iter_mut().for_each(|row| row.members += usize::from(polled.contains(&row.id)));
-        for ((group, topic), lag) in self.queues.lags() {
+        for ((group, topic), partitions) in self.queues.lags() {
             if let Ok(index) = rows.binary_search_by(|row| row.id.cmp(&group)) {
-                rows[index].lags.push((topic, lag.map(i64::unsigned_abs)));
+                rows[index].lags.push(TopicLag::of(topic, &partitions));
             }
         }
         rows.sort_by_cached_key(Row::rank);

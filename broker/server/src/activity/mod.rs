@@ -4,6 +4,7 @@ mod current;
 pub mod groups;
 mod history;
 pub mod managed;
+mod topic_lag;
 
 use history::{Busiest, History};
 use ottla_groups::GroupCoordinator;
@@ -17,6 +18,7 @@ use std::collections::{BTreeMap, VecDeque};
 use std::sync::Arc;
 use std::time::Duration;
 use tokio::sync::Notify;
+use topic_lag::TopicLag;
 
 const INTERVAL_MS: u64 = Period::TenMinutes.step_ms();
 /// Measuring lag asks every leader. Beyond this many committed offsets, it is done only once a minute unless
@@ -162,7 +164,10 @@ impl Monitor {
     async fn record_lags(&self, time_ms: u64) {
         let groups = self.groups().await;
         let samples = groups.rows.iter().flat_map(|group| {
-            group.lags.iter().map(|(topic, lag)| ((group.id.clone(), topic.clone()), [*lag]))
+            // A graph adds up the topics, and cannot tell one that was never known from one that is new.
+            let is_known = TopicLag::can_add_up(&group.lags);
+            let records = move |lag: &TopicLag| lag.records.filter(|_| is_known);
+            group.lags.iter().map(move |lag| ((group.id.clone(), lag.topic.clone()), [records(lag)]))
         });
         let State { lags, watched, .. } = &mut *self.state.lock();
         lags.record(time_ms, samples, |(group, _)| watched.iter().any(|name| **name == **group));

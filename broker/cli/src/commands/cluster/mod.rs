@@ -14,12 +14,14 @@ mod tier;
 mod upload;
 
 use crate::args::{ConnectArgs, OutputArgs};
-use crate::output::{self, Table};
+use crate::output::{self, Table, note};
 use crate::time;
+use anyhow::Context;
 use clap::{Args, Subcommand};
 use ottla_admin::replication::AddingReplicas;
 use ottla_client::{
-    Admin, BrokerReport, ClientError, ClusterDescription, LogDir, MetadataState, TopicDescription,
+    Admin, BrokerReport, ClientError, ClusterDescription, ClusterStatus, LogDir, MetadataState,
+    TopicDescription,
 };
 use serde_json::json;
 
@@ -232,22 +234,16 @@ async fn info(admin: &Admin, output: &OutputArgs) -> anyhow::Result<()> {
         let partitions = topics.iter().flat_map(|topic| &topic.partitions);
         partitions.filter(|partition| partition.replicas.contains(&id)).count()
     };
-    // Kafka's metadata omits fenced brokers. A broker that does not know this request has none to add.
-    let mut fenced = match admin.check_metadata().await {
-        Ok(MetadataState::Current) => {
-            let status = admin.cluster_status().await?;
-            cluster.controller = status.controller;
-            status.brokers
-        }
-        Ok(MetadataState::NoQuorum(reason) | MetadataState::Unconfirmed(reason)) => {
-            anyhow::bail!("the metadata is stale: {reason}")
-        }
-        Err(_) => Vec::new(),
-    };
-    fenced.retain(|broker| cluster.brokers.iter().all(|live| live.id != broker.id));
+    let status = current_status(admin).await?;
+    cluster.controller = status.as_ref().map_or(cluster.controller, |status| status.controller);
+    let mut fenced = status.map(|status| status.brokers);
+    if let Some(registered) = &mut fenced {
+        registered.retain(|broker| cluster.brokers.iter().all(|live| live.id != broker.id));
+    }
     if output.is_json() {
         let mut value = as_json(&cluster, &health);
-        value["fenced_brokers"] = fenced.iter().map(|broker| broker.id).collect();
+        value["fenced_brokers"] =
+            json!(fenced.map(|brokers| Vec::from_iter(brokers.iter().map(|broker| broker.id))));
         return Ok(output::json(&value)?);
     }
     output::line(&format!("Cluster     {}", cluster.cluster_id))?;
@@ -265,8 +261,8 @@ async fn info(admin: &Admin, output: &OutputArgs) -> anyhow::Result<()> {
         .brokers
         .into_iter()
         .map(|broker| (broker.id, format!("{}:{}", broker.host, broker.port), broker.rack, "active"));
-    for (id, address, rack, state) in
-        live.chain(fenced.into_iter().map(|broker| (broker.id, broker.address, broker.rack, "fenced")))
+    for (id, address, rack, state) in live
+        .chain(fenced.into_iter().flatten().map(|broker| (broker.id, broker.address, broker.rack, "fenced")))
     {
         let rack = rack.unwrap_or_else(|| "-".to_owned());
         table.row(vec![
@@ -279,6 +275,22 @@ async fn info(admin: &Admin, output: &OutputArgs) -> anyhow::Result<()> {
         ]);
     }
     Ok(table.print()?)
+}
+
+/// Kafka's metadata omits fenced brokers, which only a controller of Ottla can name.
+async fn current_status(admin: &Admin) -> anyhow::Result<Option<ClusterStatus>> {
+    match admin.if_offered(admin.check_metadata()).await? {
+        Some(MetadataState::Current) => Ok(Some(admin.cluster_status().await?)),
+        Some(MetadataState::NoQuorum(reason) | MetadataState::Unconfirmed(reason)) => {
+            anyhow::bail!("the metadata is stale: {reason}")
+        }
+        None => {
+            note!(
+                "note: any fenced brokers are left out, because that needs Ottla and Describe on the cluster"
+            );
+            Ok(None)
+        }
+    }
 }
 
 fn as_json(cluster: &ClusterDescription, health: &PartitionTotals) -> serde_json::Value {
@@ -336,13 +348,13 @@ async fn quorum(admin: &Admin, output: &OutputArgs) -> anyhow::Result<()> {
 
 const HUNG: &str = "hung";
 
-fn state_of(dir: &LogDir, report: Result<&BrokerReport, &ClientError>) -> String {
+fn state_of(dir: &LogDir, report: &Result<Option<BrokerReport>, ClientError>) -> String {
     let state = match report {
         _ if !dir.error.is_none() => return dir.error.to_string(),
-        Ok(report) if report.offline_directories.iter().any(|(path, _)| *path == dir.path) => HUNG,
-        Ok(report) if report.full_directories.contains(&dir.path) => "full",
+        Ok(Some(report)) if report.offline_directories.iter().any(|(path, _)| *path == dir.path) => HUNG,
+        Ok(Some(report)) if report.full_directories.contains(&dir.path) => "full",
         // Apache Kafka has no state beyond the error.
-        Ok(_) | Err(ClientError::Unsupported { .. }) => "ok",
+        Ok(_) => "ok",
         Err(_) => "unknown",
     };
     state.to_owned()
@@ -354,9 +366,8 @@ async fn dirs(admin: &Admin, requested: Vec<i32>, output: &OutputArgs) -> anyhow
     }
     let live = admin.client().broker_ids().await?;
     print_dirs(admin, &live, output).await?;
-    // Kafka's metadata omits fenced brokers, which only a controller of Ottla can name.
-    if matches!(admin.check_metadata().await, Ok(MetadataState::Current)) {
-        let registered = admin.cluster_status().await?.brokers.into_iter().map(|broker| broker.id);
+    if let Some(status) = current_status(admin).await? {
+        let registered = status.brokers.into_iter().map(|broker| broker.id);
         let fenced: Vec<_> = registered.filter(|id| !live.contains(id)).collect();
         anyhow::ensure!(fenced.is_empty(), "the list lacks the fenced broker {}", output::ids(&fenced));
     }
@@ -365,13 +376,15 @@ async fn dirs(admin: &Admin, requested: Vec<i32>, output: &OutputArgs) -> anyhow
 
 async fn print_dirs(admin: &Admin, brokers: &[i32], output: &OutputArgs) -> anyhow::Result<()> {
     let mut table = Table::new(&["BROKER", "DIRECTORY", "STATE", "REPLICAS", "BYTES", "FREE"]);
-    let mut found = Vec::new();
+    let (mut found, mut failure) = (Vec::new(), None);
     for &broker in brokers {
-        let report = admin.broker_report(broker).await;
+        let report = admin.if_offered(admin.broker_report(broker)).await;
         for dir in admin.describe_log_dirs(broker, None).await? {
             let bytes: i64 = dir.replicas.iter().map(|replica| replica.bytes).sum();
             let size = |bytes: i64| u64::try_from(bytes).map_or("-".to_owned(), crate::progress::bytes);
-            let state = state_of(&dir, report.as_ref());
+            let state = state_of(&dir, &report);
+            // A broker leaves out the logs of a failed disk, and those that wait for a hung one.
+            let is_counted = dir.error.is_none() && state != HUNG;
             let replicas: Vec<_> = dir
                 .replicas
                 .iter()
@@ -380,10 +393,10 @@ async fn print_dirs(admin: &Admin, brokers: &[i32], output: &OutputArgs) -> anyh
                         "lag": replica.lag, "is_future": replica.is_future})
                 })
                 .collect();
-            found.push(json!({"broker": broker, "directory": dir.path, "state": state, "bytes": bytes,
+            found.push(json!({"broker": broker, "directory": dir.path, "state": state,
+                "bytes": is_counted.then_some(bytes),
                 "usable_bytes": dir.usable_bytes, "total_bytes": dir.total_bytes, "replicas": replicas}));
-            // A broker leaves out the logs that wait for a hung disk.
-            let counted = |text: String| if state == HUNG { "-".to_owned() } else { text };
+            let counted = |text: String| output::or_dash(is_counted.then_some(text));
             table.row(vec![
                 broker.to_string(),
                 dir.path,
@@ -393,9 +406,12 @@ async fn print_dirs(admin: &Admin, brokers: &[i32], output: &OutputArgs) -> anyh
                 size(dir.usable_bytes),
             ]);
         }
+        failure = failure.or(report.err());
     }
     if output.is_json() {
-        return Ok(output::json(&found.into())?);
+        output::json(&found.into())?;
+    } else {
+        table.print()?;
     }
-    Ok(table.print()?)
+    failure.map_or(Ok(()), Err).context("the state of some directories is unknown")
 }

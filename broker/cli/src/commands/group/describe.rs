@@ -4,7 +4,7 @@ use crate::args::{ConnectArgs, OutputArgs};
 use crate::output::{self, Table, note};
 use anyhow::Context;
 use clap::Args;
-use ottla_admin::lag::{self, GroupLag, PartitionLag, PartitionProgress, TotalLag};
+use ottla_admin::lag::{self, GroupLag, PartitionLag, PartitionProgress};
 use ottla_client::{Admin, AwaitedMember, GroupDescription, Isolation, OffsetSpec};
 use ottla_types::ErrorCode;
 use serde_json::json;
@@ -41,8 +41,10 @@ pub(crate) async fn run_for_queue(args: DescribeArgs) -> anyhow::Result<()> {
 
 async fn show(admin: Admin, group: GroupDescription, args: DescribeArgs) -> anyhow::Result<()> {
     if args.members {
-        let report = admin.broker_report(group.coordinator).await.unwrap_or_default();
-        return members(&group, &report.awaited_members, &args.output);
+        let report = admin.if_offered(admin.broker_report(group.coordinator)).await;
+        let awaited = report.as_ref().ok().and_then(Option::as_ref).map(|report| &*report.awaited_members);
+        members(&group, awaited, &args.output)?;
+        return report.map(drop).context("the members that a rebalance waits for are unknown");
     }
     if group.kind == "share" {
         return super::share::describe(&admin, &group, &args.output).await;
@@ -72,10 +74,11 @@ fn print(group: &GroupDescription, found: &GroupLag, format: &OutputArgs) -> any
         let partitions: Vec<_> = partitions.collect();
         return Ok(output::json(&json!({"group": group.id, "type": group.kind, "state": group.state,
             "assignor": group.assignor, "coordinator": group.coordinator, "members": group.members.len(),
-            "lag": total.records, "unknown_partitions": total.unknown_partitions, "partitions": partitions}))?);
+            "lag": total.records, "unknown_partitions": total.unknown_partitions,
+            "unlisted_partitions": found.unlisted_partitions, "partitions": partitions}))?);
     }
     heading(group)?;
-    output::line(&format!("Lag          {}", describe_total(total)))?;
+    output::line(&format!("Lag          {}", output::or_dash(found.records())))?;
     output::line("")?;
     let mut table = Table::new(&["TOPIC", "PARTITION", "COMMITTED", "END", "LAG", "MEMBER"]);
     for row in rows {
@@ -84,24 +87,18 @@ fn print(group: &GroupDescription, found: &GroupLag, format: &OutputArgs) -> any
         table.row(vec![row.at.topic.clone(), row.at.partition.to_string(), committed, end, lag, member]);
     }
     table.print()?;
-    explain_total(rows);
+    explain_total(found);
     if found.has_hidden_topics {
         note!("{HIDDEN_TOPICS_NOTE}");
     }
     Ok(())
 }
 
-fn describe_total(total: TotalLag) -> String {
-    match total.records {
-        None if total.unknown_partitions > 0 => "unknown".to_owned(),
-        Some(records) if total.unknown_partitions > 0 => format!("at least {records}"),
-        records => output::or_dash(records),
-    }
-}
-
 /// Names what the total lag lacks.
-fn explain_total(rows: &[PartitionProgress]) {
-    let uncommitted = rows.iter().filter(|row| row.lag == PartitionLag::Uncommitted).count();
+fn explain_total(found: &GroupLag) {
+    let rows = &found.partitions;
+    let uncommitted =
+        found.unlisted_partitions + rows.iter().filter(|row| row.lag == PartitionLag::Uncommitted).count();
     if uncommitted > 0 {
         note!(
             "note: the lag is unknown in {} with records but no committed offset",
@@ -131,9 +128,14 @@ pub(super) fn heading(group: &GroupDescription) -> std::io::Result<()> {
     output::line(&format!("Members      {}, assignor {assignor}", group.members.len()))
 }
 
-fn members(group: &GroupDescription, awaited: &[AwaitedMember], args: &OutputArgs) -> anyhow::Result<()> {
+/// `awaited` is `None` if the coordinator has not told which members it waits for.
+fn members(
+    group: &GroupDescription,
+    awaited: Option<&[AwaitedMember]>,
+    args: &OutputArgs,
+) -> anyhow::Result<()> {
     let waited_ms = |member: &str| {
-        Some(awaited.iter().find(|one| one.group == group.id && one.member == member)?.waited_ms)
+        Some(awaited?.iter().find(|one| one.group == group.id && one.member == member)?.waited_ms)
     };
     if args.is_json() {
         let list = group.members.iter().map(|member| {
@@ -154,8 +156,11 @@ fn members(group: &GroupDescription, awaited: &[AwaitedMember], args: &OutputArg
         let mut assignment: Vec<_> = member.assignment.iter().map(ToString::to_string).collect();
         assignment.sort();
         let assignment = if assignment.is_empty() { "-".to_owned() } else { assignment.join(",") };
-        let rebalance =
-            waited_ms(&member.id).map_or("-".to_owned(), |ms| format!("awaited for {} s", ms / 1000));
+        let rebalance = match waited_ms(&member.id) {
+            Some(ms) => format!("awaited for {} s", ms / 1000),
+            None if awaited.is_none() && group.state != "Stable" => "unknown".to_owned(),
+            None => "-".to_owned(),
+        };
         table.row(vec![
             member.id.clone(),
             member.client_id.clone(),

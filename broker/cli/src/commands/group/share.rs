@@ -5,7 +5,7 @@ use super::share_summary::Summary;
 use crate::args::OutputArgs;
 use crate::output::{self, note};
 use anyhow::{anyhow, ensure};
-use ottla_admin::lag::{self, QueueLag};
+use ottla_admin::lag::QueueLag;
 use ottla_client::{Admin, ClientError, GroupDescription, Isolation, OffsetSpec};
 use ottla_types::ErrorCode;
 use ottla_types::share::TOPICS;
@@ -121,13 +121,6 @@ pub(crate) async fn hint_before_joining(admin: &Admin, group: &str, topics: &[St
             note!("hint: this group starts at the end of {topic:?} ({OFFSET_RESET}=latest). {advice}");
         }
     }
-}
-
-/// The members, lag and seconds behind for `ottla group list`, each unknown if its request fails.
-pub(super) async fn members_and_lag(admin: &Admin, group: &str) -> [Option<i64>; 3] {
-    let Ok(described) = admin.describe_group(group).await else { return [None; 3] };
-    let lag = lag::of_queue(admin, &described).await.map(|found| found.total()).unwrap_or_default();
-    [described.members.len().try_into().ok(), lag.records, lag.age_ms.map(|age_ms| age_ms / 1000)]
 }
 
 pub(super) async fn delete_offsets(admin: &Admin, args: &DeleteOffsetsArgs) -> anyhow::Result<()> {

@@ -3,11 +3,11 @@
 use super::target::{Selection, partitions};
 use super::watch;
 use crate::args::{ConnectArgs, OutputArgs};
-use crate::output::{self, Table, or_dash};
+use crate::output::{self, Table, note, or_dash};
 use crate::time::format_duration;
 use clap::Args;
 pub(super) use ottla_admin::mirror::{by_reason, failures, notices};
-use ottla_admin::mirror::{remaining, states, total_lag};
+use ottla_admin::mirror::{partition_lag, states, topic_lag, total_lag};
 use ottla_client::mirror::MirrorStatus;
 use serde_json::json;
 
@@ -38,10 +38,18 @@ pub(super) async fn list(args: ListArgs) -> anyhow::Result<()> {
     }
     let mut table = Table::new(&["MIRROR", "SOURCE", "TOPICS", "LAG", "NOTICES"]);
     for status in &mirrors {
-        let (lag, notices) = (or_dash(total_lag(status)), notices(status).len().to_string());
+        let (lag, notices) = (total_lag(status).to_string(), notices(status).len().to_string());
         table.row(vec![status.name.clone(), address(status), states(status), lag, notices]);
     }
-    Ok(table.print()?)
+    table.print()?;
+    mirrors.iter().for_each(explain_lag);
+    Ok(())
+}
+
+fn explain_lag(status: &MirrorStatus) {
+    if let Some(explanation) = total_lag(status).explain(&format!("the lag of mirror {}", status.name)) {
+        note!("note: {explanation}");
+    }
 }
 
 pub(super) async fn run(args: DescribeArgs) -> anyhow::Result<()> {
@@ -57,6 +65,7 @@ pub(super) async fn run(args: DescribeArgs) -> anyhow::Result<()> {
         return Ok(output::json(&json!(status))?);
     }
     print_table(&status, args.partitions)?;
+    explain_lag(&status);
     Ok(notices(&status).iter().try_for_each(|notice| output::line(notice))?)
 }
 
@@ -84,7 +93,7 @@ fn topic_table(status: &MirrorStatus) -> Table {
             topic.name.clone(),
             topic.state().to_string(),
             topic.partitions.len().to_string(),
-            or_dash(topic.partitions.iter().map(remaining).sum::<Option<u64>>()),
+            topic_lag(status, topic).to_string(),
             or_dash(topic.lag_ms().map(format_duration)),
         ]);
     }
@@ -102,7 +111,7 @@ fn partition_table(status: &MirrorStatus) -> Table {
             or_dash(partition.end_offset),
             or_dash(partition.source_end_offset),
             or_dash(partition.stop_offset),
-            or_dash(remaining(partition)),
+            partition_lag(status, partition).to_string(),
             or_dash(partition.lag_ms.map(format_duration)),
         ]);
     }

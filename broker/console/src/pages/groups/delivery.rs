@@ -15,7 +15,7 @@ use ottla_client::{AlterOp, ConfigResource};
 use ottla_types::share::{FILTER, MAX_IN_FLIGHT, PAUSED, QueueStatus};
 use std::collections::BTreeMap;
 
-const RESTORED: &str =
+pub(super) const RESTORED: &str =
     "If a Group resource on Kubernetes sets this, change it there, or the operator restores it.";
 
 fn resource(visit: &Visit) -> ConfigResource {

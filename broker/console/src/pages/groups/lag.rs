@@ -9,6 +9,7 @@ use crate::view::list::{Column, List};
 use crate::view::{Tone, empty, figures, format, graph, name, notice, number_cell, section, topic_link};
 use crate::visit::Visit;
 use maud::{Markup, html};
+use ottla_admin::amount::Amount;
 use ottla_admin::lag::{self, GroupLag, PartitionLag, QueueLag};
 use ottla_admin::time;
 use ottla_client::activity::{Period, Query, Series};
@@ -65,7 +66,8 @@ pub async fn visible_topics(visit: &Visit, group: &GroupDescription) -> Result<B
 /// A group's partitions, and what they add up to.
 struct Progress {
     rows: Vec<Row>,
-    lag: Option<u64>,
+    /// `None` without any partition.
+    lag: Option<Amount>,
     /// The partitions that hold records but no committed offset, or from which a queue has not fetched.
     uncommitted: usize,
     /// The partitions whose leader does not answer.
@@ -80,9 +82,10 @@ struct Progress {
 async fn progress_of_log(visit: &Visit, group: &GroupDescription) -> Result<Progress> {
     let visible = visible_topics(visit, group).await?;
     let found = lag::of_group(visit.admin(), group, |topic| visible.contains(topic)).await?;
-    let lag = found.total().records.map(i64::unsigned_abs);
-    let GroupLag { partitions, has_hidden_topics } = found;
-    let mut uncommitted = partitions.iter().filter(|row| row.lag == PartitionLag::Uncommitted).count();
+    let lag = found.records();
+    let GroupLag { partitions, unlisted_partitions, has_hidden_topics } = found;
+    let uncommitted =
+        unlisted_partitions + partitions.iter().filter(|row| row.lag == PartitionLag::Uncommitted).count();
     let unanswered = partitions.iter().filter(|row| !row.is_left && row.end.is_err()).count();
     let beyond_end =
         partitions.iter().filter(|row| !row.is_left && row.lag == PartitionLag::BeyondEnd).count();
@@ -95,33 +98,20 @@ async fn progress_of_log(visit: &Visit, group: &GroupDescription) -> Result<Prog
         member: row.member,
         jobs: Jobs::default(),
     });
-    let rows: Vec<Row> = rows.collect();
-    if group.members.is_empty() {
-        uncommitted += unlisted_partitions_with_records(visit, &rows).await?;
-    }
-    Ok(Progress { rows, lag, uncommitted, unanswered, beyond_end, left_topics, has_hidden_topics })
-}
-
-/// Counts the other partitions of the topics in `rows`, unless they are known to be empty. A group without
-/// members has no subscription that tells whether it will read them.
-async fn unlisted_partitions_with_records(visit: &Visit, rows: &[Row]) -> Result<usize> {
-    let admin = visit.admin();
-    let listed: BTreeSet<&TopicPartition> = rows.iter().map(|row| &row.at).collect();
-    let topics: BTreeSet<String> = rows.iter().map(|row| row.at.topic.clone()).collect();
-    let mut others = Vec::new();
-    for (name, described) in admin.describe_topics(&Vec::from_iter(topics)).await? {
-        let partitions = described.iter().flat_map(|topic| &topic.partitions);
-        others.extend(partitions.map(|partition| TopicPartition::new(&name, partition.index)));
-    }
-    others.retain(|at| !listed.contains(at));
-    let find = |spec| admin.offsets_of(&others, spec, Isolation::ReadUncommitted);
-    let (starts, ends) = tokio::join!(find(OffsetSpec::Earliest), find(OffsetSpec::Latest));
-    Ok(ends.iter().filter(|(at, end)| end.is_err() || starts.get(*at) != Some(*end)).count())
+    Ok(Progress {
+        rows: rows.collect(),
+        lag,
+        uncommitted,
+        unanswered,
+        beyond_end,
+        left_topics,
+        has_hidden_topics,
+    })
 }
 
 async fn progress_of_queue(visit: &Visit, group: &GroupDescription) -> Result<Progress> {
     let found = lag::of_queue(visit.admin(), group).await?;
-    let lag = found.total().records.map(i64::unsigned_abs);
+    let lag = found.records();
     let QueueLag { offsets, has_hidden_topics, .. } = found;
     let uncommitted = offsets.values().flatten().filter(|offset| offset.lag.is_none()).count();
     let unanswered = offsets.values().filter(|found| found.is_err()).count();
@@ -156,29 +146,30 @@ pub async fn page(visit: &Visit) -> Result<Page> {
         progress_of_log(visit, &group).await?
     };
     let warnings = warnings(visit, &progress, is_queue).await;
-    let Progress { rows, lag, uncommitted, has_hidden_topics, .. } = progress;
+    let Progress { rows, lag, has_hidden_topics, .. } = progress;
     let history = async |period| {
-        visit
-            .admin()
-            .activity(group.coordinator, Query::Lag { group: group.id.clone(), period })
-            .await
-            .unwrap_or_default()
-            .lag
+        let query = Query::Lag { group: group.id.clone(), period };
+        visit.admin().activity(group.coordinator, query).await.map(|activity| activity.lag)
     };
     let recent = history(Period::TenMinutes).await;
-    let complete_lag = lag.filter(|lag| *lag > 0 || uncommitted == 0);
+    let graph = match history(period).await {
+        Ok(series) => graph::draw("Lag", period, format::number, &[("Records", series)]),
+        Err(error) => graph::unavailable(error),
+    };
+    let counted = lag.and_then(Amount::lower_bound);
     let status = if is_queue { visit.admin().queue_status(&group.id).await? } else { None };
     let catch_up = if status.as_ref().is_some_and(|status| status.is_paused) {
         "Paused".to_owned()
     } else {
         let is_polled = rows.iter().filter_map(|row| row.jobs.due.as_ref()).any(|due| due.is_polled);
-        or_dash(complete_lag.map(|lag| outlook(lag, &recent, group.members.len() + usize::from(is_polled))))
+        let members = group.members.len() + usize::from(is_polled);
+        or_dash(counted.zip(recent.ok()).map(|(lag, recent)| outlook(lag, &recent, members)))
     };
-    let mut totals = vec![("Lag", or_dash(lag.map(format::number))), ("Time to catch up", catch_up)];
+    let mut totals = vec![("Lag", or_dash(lag.map(format::amount))), ("Time to catch up", catch_up)];
     let queue = is_queue.then(|| Queue {
         partitions: rows.iter().map(|row| &row.jobs).collect(),
         status: status.as_ref(),
-        is_lag_known: lag.is_some(),
+        is_lag_known: counted.is_some(),
         has_hidden_topics,
     });
     totals.extend(queue.iter().flat_map(Queue::figures));
@@ -191,11 +182,7 @@ pub async fn page(visit: &Visit) -> Result<Page> {
         div.stack { (notices) (warnings) }
         (figures(&totals))
         @if let Some(status) = &status { (delivery::summary(visit, status, filtered).await) }
-        (graph::section(
-            visit,
-            "Over time",
-            graph::draw("Lag", period, format::number, &[("Records", history(period).await)]),
-        ))
+        (graph::section(visit, "Over time", graph))
         (section("Partitions", list.table(none, |row| cells(row, is_queue))))
     };
     Ok(super::frame(visit, &group, body).live())

@@ -5,22 +5,22 @@ use crate::pages::{groups, size};
 use crate::view::format::or_dash;
 use crate::view::layout::Page;
 use crate::view::list::{Column, List};
-use crate::view::{empty, form, managed_badge, number_cell, topic_link};
+use crate::view::{amount_cell, empty, form, managed_badge, number_cell, topic_link};
 use crate::visit::Visit;
 use maud::{Markup, html};
 use ottla_access::gateway::Listing;
+use ottla_admin::amount::Amount;
 use ottla_admin::replication::AddingReplicas;
-use ottla_admin::text;
+use ottla_admin::{lag, text};
 use ottla_client::TopicDescription;
 use ottla_client::activity::{ManagedKind, TopicActivity};
-use std::collections::BTreeSet;
 
 pub struct Row {
     pub topic: TopicDescription,
     pub activity: TopicActivity,
     pub is_measured: bool,
     /// The lag of the group that is furthest behind.
-    lag: Option<u64>,
+    lag: Option<Amount>,
 }
 
 const COLUMNS: [Column<Row>; 8] = [
@@ -31,14 +31,14 @@ const COLUMNS: [Column<Row>; 8] = [
     Column::Number("On disk", |row| Some(row.activity.bytes)),
     Column::Number("In", |row| row.activity.traffic.map(|[bytes_in, _]| bytes_in)),
     Column::Number("Out", |row| row.activity.traffic.map(|[_, bytes_out]| bytes_out)),
-    Column::Number("Lag", |row| row.lag),
+    Column::Number("Lag", |row| row.lag?.lower_bound()),
 ];
 
 impl Row {
     pub fn size_and_traffic(&self) -> Markup {
         html! {
             td.number { (or_dash(self.is_measured.then(|| text::bytes(self.activity.bytes)))) }
-            @for rate in super::rates(&self.activity) { td.number { (rate) } }
+            @for rate in super::rates(&self.activity, self.is_measured) { td.number { (rate) } }
         }
     }
 }
@@ -69,18 +69,11 @@ pub async fn page(visit: &Visit) -> Result<Page> {
         tokio::try_join!(groups::find(visit, None, ""), rows(visit))?;
     let shows_internal = visit.params.is_on("internal");
     rows.retain(|row| shows_internal || !row.topic.is_internal);
-    for (topic, lag) in groups.iter().flat_map(|group| &group.lags) {
-        if let Some(row) =
-            rows.binary_search_by(|row| row.topic.name.cmp(topic)).ok().and_then(|at| rows.get_mut(at))
-        {
-            row.lag = row.lag.max(*lag);
+    for (topic, lag) in groups.iter().flat_map(lag::by_topic) {
+        let found = rows.binary_search_by(|row| row.topic.name.cmp(topic));
+        if let Some(row) = found.ok().and_then(|at| rows.get_mut(at)) {
+            row.lag = Some(row.lag.map_or(lag, |longest| longest.max(lag)));
         }
-    }
-    let lags = groups.iter().flat_map(|group| &group.lags);
-    let with_unknown_lag: BTreeSet<&String> =
-        lags.filter(|(_, lag)| lag.is_none()).map(|(topic, _)| topic).collect();
-    for row in rows.iter_mut().filter(|row| with_unknown_lag.contains(&row.topic.name)) {
-        row.lag = row.lag.filter(|lag| *lag > 0);
     }
     let list = List::new(visit, &COLUMNS, rows);
     let shown = Vec::from_iter(list.rows.iter().map(|row| row.topic.clone()));
@@ -100,7 +93,7 @@ pub async fn page(visit: &Visit) -> Result<Page> {
             (number_cell(Some(super::replicas(&row.topic))))
             (number_cell(row.is_measured.then_some(row.activity.offsets)))
             (row.size_and_traffic())
-            (number_cell(row.lag))
+            (amount_cell(row.lag))
         }))
     };
     Ok(Page::new("Topics", body).with_actions(form::link(visit, "New topic", "/new-topic")).live())

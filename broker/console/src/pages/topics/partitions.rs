@@ -38,7 +38,7 @@ pub async fn page(visit: &Visit, name: &str) -> Result<Page> {
     let (topic, admin) = (Topic::read(visit, name).await?, visit.admin());
     let list = List::new(visit, &[], topic.description.partitions.clone());
     let mut racks: BTreeMap<_, _> =
-        list.rows.iter().flat_map(|it| &it.replicas).map(|id| (*id, Some("Down".to_owned()))).collect();
+        list.rows.iter().flat_map(|it| &it.replicas).map(|id| (*id, Some("Fenced".to_owned()))).collect();
     let live = admin.describe_cluster().await?.brokers;
     let has_racks = live.iter().any(|it| it.rack.is_some());
     racks.extend(live.into_iter().map(|it| (it.id, it.rack)));
