@@ -169,10 +169,14 @@ impl Log {
         self.segments.get(index + 1).map_or(self.offsets.end(), |next| next.base_offset)
     }
 
+    /// Whether all records are deleted, but their files are not.
+    #[must_use]
+    pub fn is_emptied(&self) -> bool {
+        self.offsets.start() == self.offsets.end() && self.segments_below_start() > 0
+    }
+
     fn segments_below_start(&self) -> usize {
-        // The active segment is worth a roll only when its space is needed.
-        let spares_active = !self.log_dir.is_full() || self.segments.active().size_bytes == 0;
-        (0..self.segments.len() - usize::from(spares_active))
+        (0..self.segments.len() - usize::from(self.segments.active().size_bytes == 0))
             .take_while(|&index| self.segment_end(index) <= self.offsets.start())
             .count()
     }

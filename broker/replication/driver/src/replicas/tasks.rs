@@ -71,13 +71,20 @@ impl Partition {
         self.needs_tick.store(is_pending, Relaxed);
         let suspect = log.take_suspect_offsets();
         let (damage, flush_due) = (log.damage().map(str::to_owned), log.is_flush_due(now.wall_ms));
+        let is_emptied = log.is_emptied();
         drop(log);
         if let Some(reason) = damage {
             self.mark_offline(state, reason);
         } else if flush_due {
             self.request_flush();
         }
-        suspect.and_then(|offsets| Some((state.log.clone().ok()?, offsets)))
+        let suspect = suspect.and_then(|offsets| Some((state.log.clone().ok()?, offsets)));
+        drop(guard);
+        // The next record would keep the deleted ones in its segment.
+        if is_emptied {
+            self.clean(now);
+        }
+        suspect
     }
 
     /// Asks the controller to remove this follower from the ISR, so that writes need not wait for it to lag.
