@@ -148,11 +148,10 @@ impl Visit {
         if deletes_topic {
             delete_topic(&user.admin, name).await?;
         }
-        delete_group(&user.admin, name, declaration).await.map_err(|error| match error {
-            DeleteError::Refused(error)
-            | DeleteError::Unconfirmed(error)
-            | DeleteError::Undeclared(error, _) => failure(error),
-        })?;
+        delete_group(&user.admin, name, declaration)
+            .await
+            .map_err(DeleteError::into_cause)
+            .map_err(failure)?;
         let deletions = Vec::from_iter(own.into_keys().map(|key| (key, None)));
         ottla_admin::queue::change_settings(&user.admin, name, deletions, false).await.map_err(failure)?;
         Ok(Done {})

@@ -101,7 +101,7 @@ impl Visit {
             op: AlterOp::Set,
             value: Some(json!(task).to_string()),
         };
-        let resources = vec![(ConfigResource::group(&source.name), vec![change])];
+        let resources = vec![(ConfigResource::group(&*source.name), vec![change])];
         let request =
             Request::IncrementalAlterConfigs { resources, validate_only: false, compared: Vec::new() };
         match self.service.entrance.metadata.submit(request).await.map_err(ApiError::from)? {
