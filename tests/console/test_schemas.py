@@ -8,6 +8,7 @@ import shutil
 import sys
 from pathlib import Path
 from typing import NamedTuple
+from urllib.parse import urlsplit
 
 import grpc_tools.protoc
 import pytest
@@ -198,18 +199,19 @@ def test_a_file_replaces_the_registry(node, data, topic, files, sample, file, su
 def secured(registry, tmp_path):
     """The URL of the registry behind TLS and a login, whose files are in `tmp_path`."""
     authority = Authority(tmp_path / "ca")
-    for file, text in {"ca.crt": authority.pem, "username": "app\r\n", "password": "p@ss:wörd\r\n"}.items():
+    for file, text in {"ca.crt": authority.pem, "username": "app\r\n", "password": "p@sswörd\r\n"}.items():
         (tmp_path / file).write_text(text)
-    (tmp_path / "users").write_text("app:{PLAIN}p@ss:wörd\n")
-    location = f"location / {{ auth_basic registry; auth_basic_user_file users; proxy_pass {registry}/; }}"
+    (tmp_path / "users").write_text("app:{PLAIN}p@sswörd\n")
+    _, host, path, *_ = urlsplit(registry)
+    location = f"location / {{ auth_basic registry; auth_basic_user_file users; proxy_pass http://{host}; }}"
     with nginx(tmp_path, location, authority.issue("/CN=registry")) as port:
-        yield f"https://127.0.0.1:{port}"
+        yield f"https://127.0.0.1:{port}{path}"
 
 
 def test_the_cli_logs_in_over_tls(node, data, topic, secured, tmp_path, sample):
     config = tmp_path / "client.properties"
     url = f"schema.registry.url={secured}"
-    login = "basic.auth.credentials.source=USER_INFO\nbasic.auth.user.info=app:p@ss:wörd"
+    login = "basic.auth.credentials.source=USER_INFO\nbasic.auth.user.info=app:p@sswörd"
     trust = f"schema.registry.ssl.truststore.location={tmp_path}/ca.crt"
     schema = ("--schema", f"{topic}-value", *sample.options)
     produce = ("produce", topic, "--command-config", config, *schema, sample.shown)

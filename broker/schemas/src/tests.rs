@@ -178,6 +178,15 @@ fn a_schema_with_only_a_public_import_stands_for_that_file() {
 }
 
 #[test]
+fn a_type_is_visible_through_a_chain_of_public_imports() {
+    let mut main = source(Language::Protobuf, "import 'a'; message M { optional C c = 1; }");
+    for (name, text) in [("a", "import public 'b';"), ("b", "import public 'c';"), ("c", "message C {}")] {
+        main.add(Reference { name: name.to_owned(), text: text.to_owned() }).unwrap();
+    }
+    assert_eq!(Codec::of(main, None).write(r#"{"c":{}}"#).unwrap(), "000a00");
+}
+
+#[test]
 fn a_name_of_the_schema_always_means_its_own_field() {
     let codec = Codec::protobuf("int32 a = 1 [json_name = 'b']; int32 b = 2 [json_name = 'c'];");
     assert_eq!([r#"{"b":7}"#, r#"{"c":7}"#].map(|json| codec.write(json).unwrap()), ["001007"; 2]);

@@ -37,11 +37,11 @@ fn children(schema: &mut Value) -> Vec<&mut Value> {
     };
     match schema {
         Value::Array(branches) => branches.iter_mut().collect(),
-        Value::Object(attributes) => match attributes.get_mut(key) {
-            Some(Value::Array(fields)) if key == "fields" => {
+        Value::Object(attributes) => match (key, attributes.get_mut(key)) {
+            ("fields", Some(Value::Array(fields))) => {
                 fields.iter_mut().filter_map(|field| field.get_mut("type")).collect()
             }
-            child => Vec::from_iter(child),
+            (_, child) => Vec::from_iter(child),
         },
         _ => Vec::new(),
     }

@@ -60,6 +60,7 @@ impl Loader<'_> {
             Err(_) => syntax::parse(text)?,
         };
         self.import_all(&file.imports)?;
+        self.import_reexports(&mut file);
         name.clone_into(&mut file.name);
         self.rules.lower(&mut file)?;
         let bytes = file.encode_to_vec();
@@ -74,6 +75,21 @@ impl Loader<'_> {
             }
         }
         Ok(())
+    }
+
+    /// The library follows only the first step of a chain of `import public`.
+    fn import_reexports(&self, file: &mut File) {
+        let mut visible = BTreeSet::from_iter(file.imports.clone());
+        let mut unvisited =
+            Vec::from_iter(visible.iter().filter_map(|name| self.pool.get_file_by_name(name)));
+        while let Some(imported) = unvisited.pop() {
+            for reexported in imported.public_dependencies() {
+                if visible.insert(reexported.name().to_owned()) {
+                    file.imports.push(reexported.name().to_owned());
+                    unvisited.push(reexported);
+                }
+            }
+        }
     }
 
     /// An unknown import counts as empty, because many define only options. A type from it is then an error.

@@ -30,8 +30,10 @@ pub(super) fn standardize(rules: &Rules, message: &MessageDescriptor, json: &str
             Err(expected("whole nanoseconds", json))
         }
         Some(WellKnown::Any) => standardize_any(rules, message.parent_pool(), json),
+        Some(WellKnown::Decimal) | None => {
+            standardize_fields(rules, message, members(json)?).map(Value::Object)
+        }
         Some(_) => json_input::parse(json),
-        None => standardize_fields(rules, message, members(json)?).map(Value::Object),
     }
 }
 
