@@ -15,9 +15,9 @@ pub(crate) struct ReadyArgs {
     /// Address of the broker's metrics and health endpoints.
     #[arg(long, value_name = "HOST:PORT", env = "OTTLA_HTTP_LISTENER", default_value = "127.0.0.1:9644")]
     http: String,
-    /// Seconds to keep retrying while the broker is not ready.
-    #[arg(long, value_name = "SECONDS", default_value_t = 0)]
-    wait: u64,
+    /// Time to keep retrying while the broker is not ready, in seconds or with a unit.
+    #[arg(long, default_value = "0s", value_name = "DURATION", value_parser = crate::args::seconds)]
+    wait: Duration,
 }
 
 pub(crate) async fn run(args: ReadyArgs) -> anyhow::Result<()> {
@@ -26,7 +26,7 @@ pub(crate) async fn run(args: ReadyArgs) -> anyhow::Result<()> {
     loop {
         let result = tokio::time::timeout(RESPONSE_TIMEOUT, probe(&address)).await;
         match result.context("no response").flatten() {
-            Err(_) if start.elapsed().as_secs() < args.wait => tokio::time::sleep(RETRY_BACKOFF).await,
+            Err(_) if start.elapsed() < args.wait => tokio::time::sleep(RETRY_BACKOFF).await,
             // The cause is flattened, because a broken pipe would count as success.
             Err(error) => anyhow::bail!("the broker at {address} is not ready: {error}"),
             Ok(()) => return Ok(()),

@@ -58,12 +58,12 @@ pub(super) enum PermitCommand {
         /// Require this broker epoch, as shown by `ottla cluster brokers` [default: any].
         #[arg(long, value_name = "EPOCH")]
         epoch: Option<i64>,
-        /// Seconds until the permit expires, unless the broker returns earlier.
-        #[arg(long = "for", default_value_t = 300, value_name = "SECONDS", value_parser = clap::value_parser!(i64).range(1..=86_400))]
+        /// Time until the permit expires, unless the broker returns earlier, in seconds or with a unit.
+        #[arg(long = "for", default_value = "300s", value_name = "DURATION", value_parser = permit_seconds)]
         seconds: i64,
-        /// Seconds to keep retrying while the permit is refused.
-        #[arg(long, default_value_t = 0, value_name = "SECONDS", value_parser = crate::args::time_span())]
-        wait: u64,
+        /// Time to keep retrying while the permit is refused, in seconds or with a unit.
+        #[arg(long, default_value = "0s", value_name = "DURATION", value_parser = crate::args::seconds)]
+        wait: Duration,
         /// Grant the permit even if partitions or the quorum lose availability. Never overrides another
         /// broker's permit.
         #[arg(long)]
@@ -81,8 +81,8 @@ pub(super) enum PermitCommand {
     },
     /// Allow all brokers to stop at the same time, for a full cluster shutdown.
     All {
-        /// Seconds until the permits expire.
-        #[arg(long = "for", default_value_t = 300, value_name = "SECONDS", value_parser = clap::value_parser!(i64).range(1..=86_400))]
+        /// Time until the permits expire, in seconds or with a unit.
+        #[arg(long = "for", default_value = "300s", value_name = "DURATION", value_parser = permit_seconds)]
         seconds: i64,
         /// Reason to show in `ottla cluster brokers`.
         #[arg(long, default_value = "ottla cluster permit all", value_name = "TEXT")]
@@ -101,6 +101,13 @@ pub(super) enum PermitCommand {
         #[command(flatten)]
         connect: ConnectArgs,
     },
+}
+
+fn permit_seconds(text: &str) -> Result<i64, String> {
+    match crate::args::whole_seconds(text)? {
+        seconds @ 1..=86_400 => Ok(seconds.into()),
+        _ => Err("must be between 1s and 24h".to_owned()),
+    }
 }
 
 pub(super) async fn brokers(admin: &Admin, output: &OutputArgs) -> anyhow::Result<()> {
@@ -235,7 +242,7 @@ pub(super) async fn permit(command: PermitCommand) -> anyhow::Result<()> {
                 single_replica: single_replica.map(Into::into),
             };
             let admin = Admin::new(connect.connect().await?);
-            let permit = request_with_retries(&admin, ask, Duration::from_secs(wait)).await?;
+            let permit = request_with_retries(&admin, ask, wait).await?;
             match show(broker, &permit, &output)? {
                 0 => {
                     warn_of_lost_credentials(&admin, broker).await;

@@ -17,8 +17,9 @@ pub(crate) struct HealthArgs {
     /// Keep checking, and print the result whenever a problem appears or disappears.
     #[arg(short, long)]
     watch: bool,
-    /// Fail for any group whose oldest unread record is older than this [default: 600, for groups with members].
-    #[arg(long, value_name = "SECONDS")]
+    /// Fail for any group whose oldest unread record is older than this, in seconds or with a unit [default:
+    /// 600s, for groups with members].
+    #[arg(long, value_name = "DURATION", value_parser = crate::args::whole_seconds)]
     max_lag: Option<u32>,
     #[command(flatten)]
     output: OutputArgs,

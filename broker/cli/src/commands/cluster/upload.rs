@@ -13,9 +13,9 @@ use std::time::Duration;
 
 #[derive(Debug, Args)]
 pub(super) struct UploadArgs {
-    /// Give up after this many seconds. The uploads continue.
-    #[arg(long, value_name = "SECONDS", default_value_t = 600)]
-    wait: u32,
+    /// Give up after this time, in seconds or with a unit. The uploads continue.
+    #[arg(long, default_value = "600s", value_name = "DURATION", value_parser = crate::args::seconds)]
+    wait: Duration,
     #[command(flatten)]
     connect: ConnectArgs,
 }
@@ -43,7 +43,7 @@ pub(super) async fn upload(args: UploadArgs) -> anyhow::Result<()> {
             note!("Waiting for {cause}");
         }
     };
-    let Ok(moment) = tokio::time::timeout(Duration::from_secs(args.wait.into()), uploaded).await else {
+    let Ok(moment) = tokio::time::timeout(args.wait, uploaded).await else {
         bail!("the backup is not complete yet, and waits for {cause}");
     };
     Ok(output::line(&format!("A restore returns to {}.", time::format(moment?)))?)

@@ -204,7 +204,7 @@ fn failure(output: &str, end: &str, now_ms: i64) -> Failure {
 /// As in HTTP, a plain number is one of seconds.
 fn requested_delay(line: &str, now_ms: i64) -> Option<Result<i64, String>> {
     let delay_ms = if let Some(text) = line.strip_prefix(RETRY_AFTER).map(str::trim) {
-        time::parse_duration(&if text.parse::<f64>().is_ok() { format!("{text}s") } else { text.to_owned() })
+        time::parse_duration_in(text, "s")
     } else {
         time::parse(line.strip_prefix(RETRY_AT)?.trim()).map(|at| (at - now_ms).max(0))
     };

@@ -118,9 +118,9 @@ pub(crate) struct ProduceArgs {
     /// Compression level; the valid range depends on the codec.
     #[arg(long, help_heading = "Delivery", allow_negative_numbers = true)]
     compression_level: Option<i32>,
-    /// Milliseconds to wait for more records before sending a batch.
-    #[arg(long, default_value_t = 5, value_name = "MS", value_parser = crate::args::time_span(), help_heading = "Delivery")]
-    linger: u64,
+    /// Time to wait for more records before sending a batch, in milliseconds or with a unit.
+    #[arg(long, default_value = "5ms", value_name = "DURATION", value_parser = crate::args::milliseconds, help_heading = "Delivery")]
+    linger: Duration,
     /// Maximum batch size in bytes, before compression.
     #[arg(long, default_value_t = 262_144, help_heading = "Delivery")]
     batch_bytes: usize,
@@ -165,7 +165,7 @@ pub(crate) async fn run(args: ProduceArgs) -> anyhow::Result<()> {
         },
         compression: args.compression,
         level: args.compression_level,
-        linger: Duration::from_millis(args.linger),
+        linger: args.linger,
         batch_bytes: args.batch_bytes.max(1),
         buffer_bytes: MAX_RECORD_BYTES,
         idempotent: !args.no_idempotence,

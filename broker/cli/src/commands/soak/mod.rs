@@ -49,8 +49,8 @@ pub(crate) struct SoakArgs {
     #[arg(long, default_value_t = 100, value_parser = clap::value_parser!(u64).range(1..=1_000_000))]
     rate: u64,
     /// Duration of the run [default: until Ctrl-C or SIGTERM].
-    #[arg(long, value_parser = crate::args::time_span())]
-    seconds: Option<u64>,
+    #[arg(long, value_parser = crate::args::seconds)]
+    seconds: Option<Duration>,
     /// Minimum size of each record value in bytes.
     #[arg(long, default_value_t = 100, value_parser = clap::value_parser!(u32).range(..=1_000_000))]
     size: u32,
@@ -63,14 +63,14 @@ pub(crate) struct SoakArgs {
     /// Delete the topic after the run.
     #[arg(long)]
     delete: bool,
-    /// Seconds after which an undelivered record counts as failed.
-    #[arg(long, default_value_t = 120, value_name = "SECONDS", value_parser = crate::args::time_span())]
-    delivery_timeout: u64,
-    /// Seconds to retry after any error before the first send, such as a rejected login.
+    /// Time after which an undelivered record counts as failed, in seconds or with a unit.
+    #[arg(long, default_value = "120s", value_name = "DURATION", value_parser = crate::args::seconds)]
+    delivery_timeout: Duration,
+    /// Time to retry after any error before the first send, such as a rejected login, in seconds or with a unit.
     ///
     /// The addresses, credentials and ACLs of a new cluster take effect shortly after its brokers are ready.
-    #[arg(long, default_value_t = 0, value_name = "SECONDS", value_parser = crate::args::time_span())]
-    startup_timeout: u64,
+    #[arg(long, default_value = "0s", value_name = "DURATION", value_parser = crate::args::seconds)]
+    startup_timeout: Duration,
     #[command(flatten)]
     output: OutputArgs,
     #[command(flatten)]
@@ -110,7 +110,7 @@ async fn start(args: &SoakArgs) -> anyhow::Result<(Client, Vec<i32>, Producer)> 
     let started = Instant::now();
     loop {
         match try_start(args).await {
-            Err(error) if started.elapsed() < Duration::from_secs(args.startup_timeout) => {
+            Err(error) if started.elapsed() < args.startup_timeout => {
                 progress::report_delay(&error);
                 tokio::time::sleep(STARTUP_BACKOFF).await;
             }
@@ -136,7 +136,7 @@ async fn try_start(args: &SoakArgs) -> anyhow::Result<(Client, Vec<i32>, Produce
     let options = ProducerOptions {
         acks: Acks::All,
         linger: Duration::from_millis(2),
-        delivery_timeout: Duration::from_secs(args.delivery_timeout),
+        delivery_timeout: args.delivery_timeout,
         request_timeout: Duration::from_secs(10),
         create_topics: false,
         ..ProducerOptions::default()
@@ -204,7 +204,7 @@ struct Soak<'a> {
 impl Soak<'_> {
     async fn send_until_stopped(&mut self, signals: &mut StopSignals) -> anyhow::Result<()> {
         let started = Instant::now();
-        let end = self.args.seconds.map(|seconds| started + Duration::from_secs(seconds));
+        let end = self.args.seconds.map(|seconds| started + seconds);
         let mut ticks = tokio::time::interval(TICK);
         let mut last_report = started;
         let mut in_flight: JoinSet<SendResult> = JoinSet::new();
@@ -248,7 +248,7 @@ impl Soak<'_> {
             value: Some(Bytes::from(value)),
             ..OutgoingRecord::default()
         };
-        let timeout = Duration::from_secs(self.args.delivery_timeout);
+        let timeout = self.args.delivery_timeout;
         loop {
             match self.producer.send(record.clone()).await {
                 Ok(delivery) => {

@@ -31,9 +31,9 @@ pub(crate) struct UndeleteArgs {
     /// Choose among several deleted topics of that name, instead of the last one.
     #[arg(long, value_name = "TOPIC_ID", requires = "name", allow_hyphen_values = true)]
     id: Option<String>,
-    /// Wait this many seconds for the partitions to serve. A compacted topic is downloaded first.
-    #[arg(long, value_name = "SECONDS", default_value_t = 600)]
-    wait: u32,
+    /// Time to wait for the partitions to serve, in seconds or with a unit. A compacted topic is downloaded first.
+    #[arg(long, default_value = "600s", value_name = "DURATION", value_parser = crate::args::seconds)]
+    wait: Duration,
     #[command(flatten)]
     connect: ConnectArgs,
     #[command(flatten)]
@@ -58,8 +58,7 @@ pub(super) async fn run(args: UndeleteArgs) -> anyhow::Result<()> {
         let is_hidden = described.is_err_and(|error| error.code == ErrorCode::TopicAuthorizationFailed);
         ensure!(!is_hidden, "{name} is undeleted, but you may not describe it, so its state is unknown");
     }
-    let offsets =
-        await_leaders(&admin, name, topic.partitions, Duration::from_secs(args.wait.into())).await?;
+    let offsets = await_leaders(&admin, name, topic.partitions, args.wait).await?;
     if args.output.is_json() {
         return Ok(output::json(&json!({"name": name, "partitions": topic.partitions, "offsets": offsets}))?);
     }
