@@ -34,10 +34,13 @@ def test_whatever_is_shown_is_found(page, node, data, topic):
     page.goto(f"/topics/{topic}?from=oldest")
     assert [value.removeprefix("Schema 7 ") for value in found(page)] == list(SHOWN.values())
     assert node.ottla("consume", topic, "--from-beginning", "-e", "--decode").splitlines() == list(SHOWN.values())
-    for offset, text in enumerate(SHOWN.values()):
-        assert offsets(node, topic, text) == offsets(node, topic, f"value='{text}'") == [offset], text
-    for offset, search in enumerate(["москва", "r&d", f"value.id>{2**53}", "value<0", "value>0", "oslo"]):
-        assert offsets(node, topic, search) == [offset], search
+    decoded = data.create(f"{topic}-decoded")
+    data.write(decoded, list(SHOWN)[:-1])
+    for offset, text in enumerate(list(SHOWN.values())[:-1]):
+        assert offsets(node, decoded, text) == offsets(node, decoded, f"value='{text}'") == [offset], text
+    for offset, search in enumerate(["москва", "r&d", f"value.id>{2**53}", "value<0", "value>0"]):
+        assert offsets(node, decoded, search) == [offset], search
+    assert offsets(node, topic, "oslo") == offsets(node, topic, "value=0x0000000007084f736c6f") == [5]
     page.locator("#rows summary").last.click()
     shows(page, "This is shown as bytes, because it seems to have schema 7, but no schema registry is set")
 

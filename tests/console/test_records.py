@@ -1,5 +1,6 @@
 """Reading and searching the records of a topic."""
 
+import http.client
 import json
 import re
 
@@ -82,7 +83,7 @@ def test_unix_seconds_are_understood_and_shown_as_a_date(open_page, node, data, 
     page = open_page(node, timezone_id="Asia/Tokyo")
     page.goto(f"/topics/{minutes}?from=time&time={seconds}")
     assert numbers(page) == [117, 118, 119]
-    shows(page, "From 2024-01-01 01:57:00.000 UTC")
+    shows(page, "Records from 2024-01-01T01:57:00.000Z")
     page.get_by_label("Local time").check()
     page.reload()
     assert found(page, "time")[0] == "2024-01-01 10:57:00.000"
@@ -90,6 +91,44 @@ def test_unix_seconds_are_understood_and_shown_as_a_date(open_page, node, data, 
     preview = Visitor(node).get("/groups/reset", id=minutes, to="time", time=seconds, preview="on")
     assert "2024-01-01 01:57:00.000 UTC" in preview.text and "skip 39 records" in preview.text
     assert sorted(node.ottla("consume", minutes, "--from", f"@{seconds}", "-e").split()) == ["117", "118", "119"]
+
+
+def test_a_period_goes_by_the_times_of_the_records(page, node, data, name):
+    hours = [7, 9, 6, 12, 8, 10]
+    data.create(name, configs={"retention.ms": -1})
+    data.write(name, [b"%d" % it for it in hours], timestamps=[NEW_YEAR_2024_MS + it * 3_600_000 for it in hours])
+    page.goto(f"/topics/{name}")
+    submit(page, "Search", until="2024-01-01 11:00 AM +0100")
+    assert numbers(page) == [8, 6, 9, 7]
+    submit(page, "Search", **{"from": "Time"}, time="2024-01-01 8:00")
+    assert numbers(page) == [9, 8]
+    shows(page, "Records from 2024-01-01T08:00:00.000Z until 2024-01-01T10:00:00.000Z")
+    with page.expect_download() as download:
+        page.get_by_role("link", name="Export all as JSON").click()
+    assert [json.loads(line)["value"] for line in download.value.path().read_text().splitlines()] == ["9", "8"]
+    for until, reason in [("30", "an age such as 30m"), ("2024-01-01 7:00", "must be after the start")]:
+        submit(page, "Search", until=until)
+        expect(page.locator("#failure")).to_contain_text(reason)
+
+
+def test_the_size_of_a_page_is_not_called_the_number_found(page, node, minutes):
+    page.goto(f"/topics/{minutes}?q=value<70")
+    shows(page, "50 records on this page, and more may match")
+    follow(page, "Next page")
+    shows(page, "20 records on this page, which is the last")
+    assert Visitor(node).search(minutes, q="value<7")["status"].startswith("7 records found")
+
+
+def test_a_record_that_cannot_be_decoded_is_reported_and_fails_an_export(page, node, data, topic):
+    data.write(topic, [(b"a", b'{"status":"PAID"}'), (b"b", b"\0\0\0\0\x07\x06NEW")])
+    page.goto(f"/topics/{topic}?q=value.status!=NEW")
+    assert found(page, "key") == ["a"]
+    shows(page, "1 record may match, but could not be searched: the value at offset 1 of partition 0")
+    expect(page.get_by_role("link", name="Export all")).to_have_count(0)
+    with pytest.raises((http.client.IncompleteRead, http.client.RemoteDisconnected)):
+        Visitor(node).get(f"/topics/{topic}/export", format="jsonl", q="value.status!=NEW")
+    narrowed = Visitor(node).get(f"/topics/{topic}/export", format="jsonl", q="key=a value.status!=NEW")
+    assert json.loads(narrowed.body)["offset"] == 0
 
 
 def test_each_kind_of_search(page, data, topic):

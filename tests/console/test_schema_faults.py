@@ -80,7 +80,7 @@ def test_no_schema_and_no_record_harms_the_broker(node, data, topic, registry):
     for line, (*_, reason) in zip(failed, cases, strict=True):
         assert reason in line["value_error"]
     assert last["value"] == "Oslo"
-    assert "searched as bytes" in Visitor(node).search(topic, q="value.id=7")["warnings"][0]
+    assert "could not be searched" in Visitor(node).search(topic, q="value.id=7")["warnings"][0]
 
 
 def test_a_small_broker_reads_a_wide_schema(node, data, topic, registry):

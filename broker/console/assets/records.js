@@ -14,6 +14,7 @@ import { offerLocalTime, showTimes } from "./times.js";
  * @property {number} [progress]
  * @property {string[]} [warnings]
  * @property {string | null} [next] The URL of the next page.
+ * @property {boolean} [can_export] Is false if an export of this search would fail.
  * @property {boolean} [done]
  * @property {string} [error]
  */
@@ -61,6 +62,7 @@ function show(line) {
   if (line.warnings) say(part("warnings"), line.warnings.join("\n"));
   if (line.progress !== undefined) find("progress", HTMLProgressElement).value = line.progress;
   if (line.next) Object.assign(part("next"), { href: withPrefix(line.next), hidden: false });
+  if (line.can_export === false) for (const link of document.querySelectorAll(".export")) link.remove();
   part("none").hidden = rows.hasChildNodes() || line.progress !== undefined || !line.status || !part("warnings").hidden;
 }
 

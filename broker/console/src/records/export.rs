@@ -14,6 +14,7 @@ use bytes::Bytes;
 use ottla_admin::time;
 use ottla_decode::Decoded;
 use ottla_decode::record::Readable;
+use ottla_search::Unsearched;
 use serde_json::{Map, Value, json};
 use std::ops::{ControlFlow, Range};
 use tokio::sync::mpsc;
@@ -96,17 +97,21 @@ impl Export {
         let mut chunk = String::new();
         let mut next_offset = unread.end;
         let topic = self.reader.topic.clone();
+        let mut unsearched = Unsearched::default();
         let mut append = |seen: Seen<'_>| {
-            if self.query.selects(&seen) {
+            if self.query.selects(partition, &seen, &mut unsearched) {
                 chunk += &self.file_type.line(&topic, partition, &seen);
             }
-            if chunk.len() < CHUNK_BYTES {
+            if chunk.len() < CHUNK_BYTES && unsearched.is_empty() {
                 return ControlFlow::Continue(());
             }
             next_offset = seen.offset + 1;
             ControlFlow::Break(())
         };
         self.reader.read(partition, unread, &mut append).await?;
+        if let Some(reason) = unsearched.report() {
+            return Err(Error::unavailable(reason));
+        }
         unread.start = next_offset;
         Ok(chunk)
     }

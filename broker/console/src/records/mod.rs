@@ -4,8 +4,6 @@
 
 mod csv;
 pub mod export;
-pub mod filter;
-mod json;
 mod pace;
 mod query;
 pub mod reader;
@@ -21,6 +19,7 @@ use crate::login::Identity;
 use crate::params::Params;
 use bytes::Bytes;
 use hyper::StatusCode;
+use ottla_search::Unsearched;
 use query::Query;
 use reader::Reader;
 use search::Search;
@@ -106,6 +105,7 @@ pub fn stream(app: &Rc<App>, who: Identity, topic: &str, params: Params) -> Resp
                 reader: Reader::open(&app, &who, &topic, query.partition, query.formats).await?,
                 query,
                 output: &output,
+                unsearched: Unsearched::default(),
             }
             .run()
             .await

@@ -1,13 +1,14 @@
 //! The parameters of a search, and the records that they select.
 
-use super::filter::Filter;
 use super::reader::{Bounds, Reader};
 use super::scan::Seen;
 use crate::error::{Error, Result};
 use crate::params::Params;
-use crate::view::format::{count, timestamp};
+use crate::view::format::count;
+use ottla_admin::time;
 use ottla_client::{Isolation, OffsetSpec};
 use ottla_decode::Formats;
+use ottla_search::{Filter, Period, Unsearched};
 use std::collections::BTreeMap;
 use std::ops::Range;
 
@@ -28,6 +29,7 @@ pub struct Query {
     pub start: Start,
     pub partition: Option<i32>,
     pub filter: Filter,
+    pub period: Option<Period>,
     pub formats: Formats,
     pub limit: usize,
     /// Includes aborted records, open transactions and markers.
@@ -35,6 +37,10 @@ pub struct Query {
     /// The positions at which the previous page ended.
     pub cursor: BTreeMap<i32, i64>,
     pub params: Params,
+}
+
+fn time_or_age(params: &Params, name: &str) -> std::result::Result<Option<i64>, String> {
+    params.has(name).then(|| time::parse_time_or_age(params.text(name))).transpose()
 }
 
 impl Query {
@@ -58,8 +64,11 @@ impl Query {
             text.split_once('-').and_then(|(index, offset)| index.parse().ok().zip(offset.parse().ok()))
         };
         let cursor = params.text("cursor").split_terminator('_').map(position).collect::<Option<_>>();
+        let start_ms = if let Start::Time(time_ms) = start { Some(time_ms) } else { None };
+        let period = time_or_age(&params, "until").and_then(|end_ms| Period::new(start_ms, end_ms));
         Ok(Self {
             start,
+            period: period.map_err(|reason| Error::invalid(format!("The time in Until {reason}.")))?,
             partition: params.optional("partition")?,
             filter: Filter::parse(params.text("q")).map_err(Error::invalid)?,
             formats: params.formats()?,
@@ -72,15 +81,25 @@ impl Query {
 
     /// Says how the time and the terms were understood, if there are any.
     pub fn reading(&self) -> Option<String> {
-        let mut sentences = Vec::from_iter(self.filter.reading());
-        if let Start::Time(time_ms) = self.start {
-            sentences.insert(0, format!("From {} UTC.", timestamp(time_ms)));
-        }
+        let period = self.period.map(|period| format!("Records {period}."));
+        let sentences = Vec::from_iter(period.into_iter().chain(self.filter.reading()));
         (!sentences.is_empty()).then(|| sentences.join(" "))
     }
 
-    pub fn selects(&self, seen: &Seen<'_>) -> bool {
-        (seen.label.is_none() || self.shows_uncommitted) && self.filter.matches(seen.record, seen.decoder)
+    /// Adds the record to `unsearched` if it may match, but cannot be decoded.
+    pub fn selects(&self, partition: i32, seen: &Seen<'_>, unsearched: &mut Unsearched) -> bool {
+        let is_in_period = self.period.is_none_or(|period| period.contains(seen.time_ms));
+        let is_visible = seen.label.is_none() || self.shows_uncommitted;
+        if !is_in_period || !is_visible {
+            return false;
+        }
+        self.filter.matches(seen.record, seen.decoder).unwrap_or_else(|undecoded| {
+            // The bytes of a marker have no schema, although they can look like it.
+            if !seen.batch.is_control() {
+                unsearched.add(format_args!("partition {partition}"), seen.offset, &undecoded);
+            }
+            false
+        })
     }
 
     pub fn visible(&self, bounds: &Bounds) -> Range<i64> {
@@ -97,7 +116,7 @@ impl Query {
             )
         });
         let undecoded = reader.reading.decoder.failures().map(|(side, reason)| {
-            format!("At least one {} is shown and searched as bytes, because {reason}.", side.name())
+            format!("At least one {} is shown as bytes, because {reason}.", side.name())
         });
         let undecoded = Vec::from_iter(undecoded);
         let trouble = reader.reading.trouble.as_ref().filter(|_| undecoded.is_empty());

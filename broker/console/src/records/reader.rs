@@ -80,7 +80,7 @@ impl Reader {
             unreachable,
             leaders: BTreeSet::new(),
             gaps,
-            reading: app.schemas.reading(formats),
+            reading: app.schemas.reading(topic, formats),
         };
         reader.refresh(partition).await?;
         app.schemas.add_files(&mut reader.reading, topic).await;

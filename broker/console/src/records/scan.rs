@@ -4,10 +4,11 @@
 
 use super::pace;
 use ottla_access::gateway::Gateway;
-use ottla_decode::{Decoder, Part, SchemaId, Side};
+use ottla_decode::{Decoder, SchemaId, Side};
 use ottla_records::control::{self, ControlRecord, Marker};
 use ottla_records::{BatchError, BatchHeader, RecordBatch, RecordRef};
 use ottla_schemas::Reading;
+use ottla_search::Record;
 use std::ops::{ControlFlow, Range};
 use std::time::{Duration, Instant};
 
@@ -28,15 +29,6 @@ pub struct Seen<'a> {
     pub label: Option<&'static str>,
     /// Has the schemas of this record.
     pub decoder: &'a Decoder,
-}
-
-/// Returns `None` for null.
-pub fn part_of<'a>(record: &RecordRef<'a>, side: Side, decoder: &'a Decoder) -> Option<Part<'a>> {
-    let bytes = match side {
-        Side::Key => record.key,
-        Side::Value => record.value,
-    };
-    Some(decoder.part(side, bytes?, record.headers()))
 }
 
 pub struct Scan<'a> {
@@ -108,7 +100,7 @@ impl Scan<'_> {
             let offset = batch.base_offset.saturating_add(record.offset_delta.into());
             if self.range.contains(&offset) {
                 let missing =
-                    |side| Some(Stop::MissingSchema(side, part_of(record, side, decoder)?.missing_schema()?));
+                    |side| Some(Stop::MissingSchema(side, record.part(side, decoder)?.missing_schema()?));
                 if reading.has_registry()
                     && let Some(stop) = missing(Side::Key).or_else(|| missing(Side::Value))
                 {

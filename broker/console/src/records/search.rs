@@ -10,6 +10,7 @@ use crate::error::{Error, Result};
 use crate::view::format::{count, number};
 use ottla_admin::time::format_duration;
 use ottla_client::{Isolation, OffsetSpec};
+use ottla_search::Unsearched;
 use serde_json::json;
 use std::collections::{BTreeMap, VecDeque};
 use std::ops::{ControlFlow, Range};
@@ -19,11 +20,14 @@ use std::time::{Duration, Instant};
 const WINDOW_TIME: Duration = Duration::from_millis(20);
 const PROGRESS_INTERVAL: Duration = Duration::from_millis(100);
 const LIVE_INTERVAL: Duration = Duration::from_millis(250);
+const UNSEARCHED_ADVICE: &str =
+    "To export, narrow the search, or choose a format under \"Keys as\" or \"Values as\".";
 
 pub struct Search<'a> {
     pub reader: Reader,
     pub query: Query,
     pub output: &'a Output,
+    pub unsearched: Unsearched,
 }
 
 impl Search<'_> {
@@ -35,23 +39,31 @@ impl Search<'_> {
         let mut selection = self.selection().await;
         let total = selection.unread();
         self.fill(&mut selection).await?;
+        let next = selection.cursor().map(|cursor| self.query.next_page(&self.reader.topic, &cursor));
         let mut status = count(selection.found(), "record");
-        if !self.query.filter.is_empty() {
+        if !self.query.filter.is_empty() || self.query.period.is_some() {
+            let extent = match (&next, self.query.cursor.is_empty()) {
+                (None, true) => "found",
+                (None, false) => "on this page, which is the last",
+                (Some(_), _) => "on this page, and more may match",
+            };
             let took = format_duration(began.elapsed().as_millis() as u64);
             status += &format!(
-                " found. Searched {} of {} in {took}.",
+                " {extent}. Searched {} of {} in {took}.",
                 number(selection.searched()),
                 count(total, "offset")
             );
         }
-        let next = selection.cursor().map(|cursor| self.query.next_page(&self.reader.topic, &cursor));
+        let can_export = self.unsearched.is_empty();
+        let warnings = self.warnings();
         self.output
-            .send(json!({"status": status, "warnings": self.warnings(), "next": next, "done": true}))
+            .send(json!({"status": status, "warnings": warnings, "next": next, "can_export": can_export, "done": true}))
             .await
     }
 
     fn warnings(&self) -> Vec<String> {
-        self.query.warnings(&self.reader)
+        let unsearched = self.unsearched.report().map(|report| format!("{report}. {UNSEARCHED_ADVICE}"));
+        unsearched.into_iter().chain(self.query.warnings(&self.reader)).collect()
     }
 
     async fn selection(&mut self) -> Selection {
@@ -123,9 +135,10 @@ impl Search<'_> {
             if reported.elapsed() > PROGRESS_INTERVAL && self.query.start != Start::Live {
                 let read = selection.searched();
                 let status = format!(
-                    "Searched {} of {}, and found {}.",
+                    "Searched {} of {}, and found {}{}.",
                     number(read),
                     count(total, "offset"),
+                    if selection.found() == selection.limit { "at least " } else { "" },
                     selection.found()
                 );
                 self.output
@@ -167,7 +180,7 @@ impl Search<'_> {
             if !seen.batch.is_control() && (is_forward || furthest_ms.is_none()) {
                 furthest_ms = Some(seen.time_ms);
             }
-            if query.selects(&seen) {
+            if query.selects(index, &seen, &mut self.unsearched) {
                 rows.insert(if is_forward { rows.len() } else { 0 }, Row::of(index, &seen));
                 rows.truncate(query.limit);
             }

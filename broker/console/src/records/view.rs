@@ -1,27 +1,21 @@
 //! Shows the bytes of records: in a row, and as JSON, text or hex.
 
-use super::json;
-use super::scan::{Seen, part_of};
+use super::scan::Seen;
 use crate::params::{Params, url};
 use crate::view::{Tone, badge, format};
 use maud::{Markup, html};
 use ottla_admin::escape;
 use ottla_decode::{Decoded, Reason, SchemaId, Side, text_prefix};
+use ottla_search::{Record, is_shown_as_hex, json};
 use ottla_types::share::{DEAD_LETTER_HEADER_PREFIX, RANGE_COUNT_HEADER, RANGE_LAST_OFFSET_HEADER};
 
 const PREVIEW_BYTES: usize = 240;
-/// A row shows longer binary data by its letters, because names and other strings are often among them.
-const HEX_BYTES: usize = 32;
 
 /// The beginning of a decoded key or value.
 struct Preview {
     text: Vec<u8>,
     /// The schema that undecoded bytes name.
     schema: Option<SchemaId>,
-}
-
-pub fn is_shown_as_hex(bytes: &[u8], reason: Reason<'_>) -> bool {
-    reason == Reason::Requested || bytes.len() <= HEX_BYTES
 }
 
 impl Preview {
@@ -103,11 +97,8 @@ impl Row {
     pub fn of(partition: i32, seen: &Seen<'_>) -> Self {
         let Seen { offset, time_ms, label, record, batch, decoder } = *seen;
         let preview = |side| {
-            let decoded = if batch.is_control() {
-                Decoded::Text(&[])
-            } else {
-                part_of(record, side, decoder)?.decode()
-            };
+            let decoded =
+                if batch.is_control() { Decoded::Text(&[]) } else { record.part(side, decoder)?.decode() };
             Some(Preview::of(&decoded))
         };
         let letter_header = |wanted: &str| {
@@ -187,8 +178,8 @@ pub fn results(topic: &str, search: &Params, if_empty: Markup) -> Markup {
             nav.pages aria-label="Pages" { a #next .button hidden { "Next page" } }
             div #tools .buttons {
                 @if search.text("from") != "live" {
-                    a.button href=(export("csv")) { "Export all as CSV" }
-                    a.button href=(export("jsonl")) { "Export all as JSON" }
+                    a.button.export href=(export("csv")) { "Export all as CSV" }
+                    a.button.export href=(export("jsonl")) { "Export all as JSON" }
                 }
                 label.check { input #local type="checkbox"; "Local time" }
             }

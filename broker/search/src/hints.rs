@@ -3,7 +3,8 @@
 const FOREIGN_KEYWORDS: [&str; 9] =
     ["SELECT", "WHERE", "IN", "IS", "LIKE", "ILIKE", "BETWEEN", "TO", "CONTAINS"];
 
-pub const OPERATORS: &str = "A field needs one of the operators : = != < <= > >=, as in value.total>200.";
+pub const OPERATORS: &str = "A field needs one of the operators : = != < <= > >=, as in value.total>200, and quotes \
+                             around a name with a blank, as in value.\"first name\"=Ann.";
 
 /// Advice on a word without quotes that stands alone.
 pub fn of_text(word: &str) -> Option<String> {
@@ -31,12 +32,23 @@ pub fn of_operand(word: &str) -> Option<&'static str> {
     }
 }
 
+/// Advice on a word that directly follows an operand without quotes, as in `value.name=Ann Lee`.
+pub fn of_word_after_value(word: &str) -> String {
+    format!("{word} is a term of its own. If it belongs to the value before it, put that value in quotes.")
+}
+
+/// Advice on the operand of `<` or `>`.
+pub fn of_limit(limit: &str) -> Option<&'static str> {
+    let hour = limit.split_once(':').and_then(|(hour, _)| hour.parse::<u8>().ok());
+    hour.map(|_| "A time without a date is one of today. To compare it as text, put it in quotes.")
+}
+
 /// Advice on a name that was taken for a field of the value.
 pub fn of_name(name: &str) -> Option<&'static str> {
     match name {
-        "offset" | "partition" | "time" | "timestamp" => {
-            Some("To select by a record's own offset, time or partition, use From and Partition.")
-        }
+        "offset" | "partition" | "time" | "timestamp" => Some(
+            "To select by a record's own offset, time or partition, use From, Until and Partition, or their options.",
+        ),
         "_exists_" | "has" => Some("To ask whether a field exists, write value.NAME: without an operand."),
         _ => None,
     }

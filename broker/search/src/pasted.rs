@@ -1,6 +1,6 @@
 //! Recognizes a piece of JSON in a search, such as `"id": 7,` from an opened record, and finds it in any spacing.
 
-use super::decimal::Decimal;
+use crate::decimal::Decimal;
 
 const PUNCTUATION: [char; 6] = ['{', '}', '[', ']', ',', ':'];
 const BLANKS: &str = r"[ \t\r\n]*";

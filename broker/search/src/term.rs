@@ -1,25 +1,25 @@
 //! One condition of a search, which tests the stored bytes and what the decoder makes of them.
 
-use super::decimal::Decimal;
-use super::{pasted, quoted};
-use crate::records::scan::part_of;
-use crate::records::{json, view};
+use crate::decimal::Decimal;
+use crate::verdict::combine;
+use crate::{Record, Undecoded, Verdict, json, pasted, path, quoted};
 use ottla_admin::time;
 use ottla_decode::json::unescaped;
-use ottla_decode::{Decoded, Decoder, Format, Part, Side, hex};
-use ottla_records::RecordRef;
+use ottla_decode::{Decoded, Decoder, Format, Part, Reason, Side, hex};
 use regex::bytes::{Regex, RegexBuilder};
 use std::cmp::Ordering;
 use std::fmt;
 
 const MAX_REGEX_BYTES: usize = 128 << 10;
-/// Both a date and a time in Unix seconds have this length.
+/// A time in Unix seconds has this length.
 const MIN_TIME_BYTES: usize = 10;
 const MAX_TIME_BYTES: usize = 100;
 /// Hex digits take twice the memory of their bytes. An operand with `0x` needs none, and is found anywhere.
 const MAX_HEX_BYTES: usize = 64 << 10;
+/// A row shows longer binary data by its letters, because names and other strings are often among them.
+const SHOWN_HEX_BYTES: usize = 32;
 
-#[derive(Debug)]
+#[derive(Debug, Clone)]
 pub enum Field {
     Any,
     /// A path that is not empty leads into JSON.
@@ -43,7 +43,7 @@ pub enum Relation {
     },
 }
 
-#[derive(Debug)]
+#[derive(Debug, Clone)]
 pub struct Term {
     field: Field,
     relation: Relation,
@@ -101,9 +101,15 @@ fn is_word(text: &str) -> bool {
     text != "null" && !unescaped(text.as_bytes()).iter().all(is_in_numbers)
 }
 
-/// Takes no number for a time.
-pub fn is_date(text: &str) -> bool {
-    text.contains('-') && time::parse_ns(text).is_ok()
+/// Whether a row shows these bytes as hex digits, which a search then finds too.
+#[must_use]
+pub fn is_shown_as_hex(bytes: &[u8], reason: Reason<'_>) -> bool {
+    reason == Reason::Requested || bytes.len() <= SHOWN_HEX_BYTES
+}
+
+/// Whether the bytes stand for something that is unknown, rather than for themselves.
+const fn hides_contents(reason: Reason<'_>) -> bool {
+    !matches!(reason, Reason::Requested | Reason::Unrecognized)
 }
 
 impl Term {
@@ -120,7 +126,8 @@ impl Term {
         };
         let pattern = compile(&source).map_err(|error| unusable(&operand, relation, &error))?;
         let number = Decimal::parse(operand.as_bytes());
-        let time_ns = time::parse_ns(&operand).ok().filter(|_| operand.len() >= MIN_TIME_BYTES);
+        let time_ns =
+            time::absolute_ns(&operand).filter(|_| number.is_none() || operand.len() >= MIN_TIME_BYTES);
         let or_date = if time_ns.is_some() { r#"|"[0-9]{4}-"# } else { "" };
         let value_outline = match relation {
             Relation::Contains => format!(r#"[\[{{]|"?(?-u:[^"])*(?:{source})"#),
@@ -138,69 +145,90 @@ impl Term {
         Ok(Self { field, relation, time_ns, operand, pattern, number, bytes, outline, is_word })
     }
 
-    pub fn matches(&self, record: &RecordRef<'_>, decoder: &Decoder) -> bool {
-        let test = |side, path: &[String]| self.test_part(part_of(record, side, decoder).as_ref(), path);
+    /// Lets the operand of a comparison be a time such as `now-48h` or `8:00`.
+    pub fn with_relative_time(mut self) -> Self {
+        if self.number.is_none() {
+            self.time_ns = time::parse_ns(&self.operand).ok();
+        }
+        self
+    }
+
+    pub fn matches(&self, record: &impl Record, decoder: &Decoder) -> Verdict {
+        let test = |side, path: &[String]| {
+            let found = self.test_part(record.part(side, decoder).as_ref(), path);
+            found.map_err(|reason| Undecoded { side, reason })
+        };
+        // Headers have no schemas, although their bytes can look like it.
         let test_header = |value: Option<&[u8]>| {
-            self.test_part(value.map(|bytes| Part::plain(bytes, Format::Auto)).as_ref(), &[])
+            let part = value.map(|bytes| Part::plain(bytes, Format::Auto));
+            self.test_part(part.as_ref(), &[])
+                .unwrap_or_else(|_| self.test_bytes(value.unwrap_or_default(), Reason::Unrecognized))
         };
         match &self.field {
             Field::Key(path) => test(Side::Key, path),
             Field::Value(path) => test(Side::Value, path),
-            Field::Header(wanted) => record.headers().any(|(name, value)| {
+            Field::Header(wanted) => Ok(record.headers().any(|(name, value)| {
                 name == wanted.as_bytes() && (self.asks_for_presence() || test_header(value))
-            }),
-            Field::Any if self.rules_out(record, decoder) => false,
+            })),
+            Field::Any if self.rules_out(record, decoder) => Ok(false),
             Field::Any => {
-                test(Side::Key, &[])
-                    || test(Side::Value, &[])
-                    || record.headers().any(|(name, value)| self.test_text(name) || test_header(value))
+                let sides = [Side::Key, Side::Value].into_iter().map(|side| test(side, &[]));
+                let headers =
+                    record.headers().map(|(name, value)| Ok(self.test_text(name) || test_header(value)));
+                combine(true, sides.chain(headers))
             }
         }
     }
 
     /// Without a schema or an escape, a word is shown only if it is stored. One pass then covers all parts.
-    fn rules_out(&self, record: &RecordRef<'_>, decoder: &Decoder) -> bool {
-        let is_literal = |side| part_of(record, side, decoder).as_ref().is_none_or(Part::is_literal);
+    fn rules_out(&self, record: &impl Record, decoder: &Decoder) -> bool {
+        let is_literal = |side| record.part(side, decoder).as_ref().is_none_or(Part::is_literal);
+        let lacks_word =
+            |encoded| memchr::memchr(b'\\', encoded).is_none() && !self.pattern.is_match(encoded);
         self.is_word
             && is_literal(Side::Key)
             && is_literal(Side::Value)
-            && memchr::memchr(b'\\', record.encoded).is_none()
-            && !self.pattern.is_match(record.encoded)
+            && record.encoded().is_some_and(lacks_word)
     }
 
     fn asks_for_presence(&self) -> bool {
         self.relation == Relation::Contains && self.operand.is_empty()
     }
 
-    fn test_part(&self, part: Option<&Part<'_>>, path: &[String]) -> bool {
+    /// Fails with the reason why the part cannot be decoded, if the result depends on that.
+    fn test_part(&self, part: Option<&Part<'_>>, path: &[String]) -> Result<bool, String> {
         let Some(part) = part else {
-            return path.is_empty() && self.operand == "null" && self.test_text(b"null");
+            return Ok(path.is_empty() && self.operand == "null" && self.test_text(b"null"));
         };
         if path.is_empty() {
             return self.test_whole(part);
         }
-        let may_match = !part.is_literal()
-            || self.outline.as_ref().is_none_or(|outline| outline.is_match(part.bytes))
-            || memchr::memchr(b'\\', part.bytes).is_some();
+        let lacks_field = part.is_literal()
+            && matches!(part.bytes, [b'{' | 0, .., b'}' | b'\n'])
+            && self.outline.as_ref().is_some_and(|outline| !outline.is_match(part.bytes))
+            && memchr::memchr(b'\\', part.bytes).is_none();
+        if lacks_field {
+            return Ok(false);
+        }
         let has_field = |text: &[u8]| json::any_field(text, path, &|value| self.test_json(value));
-        may_match
-            && match part.decode_field(path) {
-                Decoded::Json { text, .. } => has_field(&text),
-                Decoded::Text(text) => has_field(text),
-                Decoded::Number { .. } | Decoded::Bytes { .. } => false,
-            }
+        match part.decode_field(path) {
+            Decoded::Json { text, .. } => Ok(has_field(&text)),
+            Decoded::Text(text) => Ok(has_field(text)),
+            Decoded::Number { .. } | Decoded::Bytes { reason: Reason::Requested, .. } => Ok(false),
+            Decoded::Bytes { reason, .. } => Err(reason.to_string()),
+        }
     }
 
-    fn test_whole(&self, part: &Part<'_>) -> bool {
+    fn test_whole(&self, part: &Part<'_>) -> Result<bool, String> {
         let bytes = part.bytes;
         if self.test_hex(bytes) {
-            return true;
+            return Ok(true);
         }
         if part.is_simple_text() {
-            return self.test_text(bytes);
+            return Ok(self.test_text(bytes));
         }
         let decoded = part.decode();
-        match &decoded {
+        Ok(match &decoded {
             // A log line can have JSON within it.
             Decoded::Text(text) if self.relation == Relation::Contains => {
                 self.test_with_and_without_escapes(text)
@@ -214,13 +242,26 @@ impl Term {
                 let is_word = self.relation == Relation::Contains && self.number.is_none();
                 self.test_json(digits.as_bytes()) || is_word && self.test_text(bytes)
             }
-            Decoded::Bytes { .. } if matches!(self.relation, Relation::Compares { .. }) => false,
-            Decoded::Bytes { reason, .. } => {
-                self.test_text(bytes)
-                    || view::is_shown_as_hex(bytes, *reason)
-                        && self.test_text(&decoded.beginning(MAX_HEX_BYTES))
+            Decoded::Bytes { reason, .. } if hides_contents(*reason) => {
+                self.test_undecoded(bytes).ok_or_else(|| reason.to_string())?
             }
+            Decoded::Bytes { reason, .. } => self.test_bytes(bytes, *reason),
+        })
+    }
+
+    fn test_bytes(&self, bytes: &[u8], reason: Reason<'_>) -> bool {
+        let digits = || Decoded::Bytes { bytes, reason }.beginning(MAX_HEX_BYTES).into_owned();
+        !matches!(self.relation, Relation::Compares { .. })
+            && (self.test_text(bytes) || is_shown_as_hex(bytes, reason) && self.test_text(&digits()))
+    }
+
+    /// Only the presence, the stored bytes and the words among them are known of a part that cannot be decoded.
+    fn test_undecoded(&self, bytes: &[u8]) -> Option<bool> {
+        let asks_for_tombstone = self.relation == Relation::Equals && self.operand == "null";
+        if asks_for_tombstone || self.bytes.is_some() {
+            return Some(false);
         }
+        (self.asks_for_presence() || self.is_word && self.test_text(bytes)).then_some(true)
     }
 
     /// Tests JSON with its quotes and escapes, where those differ from what [`Self::test_json`] sees.
@@ -298,9 +339,9 @@ impl fmt::Display for Term {
             Field::Any => write!(out, "the record")?,
             Field::Key(path) if path.is_empty() => write!(out, "the key")?,
             Field::Value(path) if path.is_empty() => write!(out, "the value")?,
-            Field::Key(path) => write!(out, "key.{}", path.join("."))?,
-            Field::Value(path) => write!(out, "value.{}", path.join("."))?,
-            Field::Header(name) => write!(out, "header.{name}")?,
+            Field::Key(path) => write!(out, "key.{}", path::format(path))?,
+            Field::Value(path) => write!(out, "value.{}", path::format(path))?,
+            Field::Header(name) => write!(out, "header.{}", path::format(std::slice::from_ref(name)))?,
         }
         let is_text = self.number.is_none() && self.bytes.is_none() && self.operand != "null";
         let operand = if is_text { quoted(&self.operand) } else { self.operand.clone() };
@@ -310,7 +351,10 @@ impl fmt::Display for Term {
             Relation::MatchesRegex => write!(out, " matches /{}/", self.operand),
             Relation::HasJson { is_whole: true } => write!(out, " is the JSON {}", self.operand),
             Relation::HasJson { is_whole: false } => write!(out, " contains the JSON {}", self.operand),
-            Relation::Equals => write!(out, " is {operand}"),
+            Relation::Equals => match (&self.number, self.time_ns) {
+                (None, Some(time_ns)) => write!(out, " is {} as a time", time::format_ns(time_ns)),
+                _ => write!(out, " is {operand}"),
+            },
             Relation::Compares { order, or_equal } => {
                 let sign = if order.is_lt() { "<" } else { ">" };
                 let equal = if or_equal { "=" } else { "" };

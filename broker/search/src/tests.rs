@@ -1,4 +1,5 @@
 use super::*;
+use ottla_decode::Side;
 use ottla_records::{BuilderOptions, RecordBatch, RecordBatchBuilder};
 
 const VALUE: &str = r#"{"skip":{"id":1},"user":{"id":70,"name":"Zoë K"},"tags":[1,2],"total":250.0,"zip":"007",
@@ -14,6 +15,10 @@ fn matches(search: &str) -> bool {
 }
 
 fn matches_value(search: &str, value: &[u8]) -> bool {
+    verdict(search, value).unwrap_or_else(|undecoded| panic!("{search}: {undecoded:?}"))
+}
+
+fn verdict(search: &str, value: &[u8]) -> Verdict {
     let mut builder = RecordBatchBuilder::new(BuilderOptions::default());
     builder.append(0, Some(b"Order-17"), Some(value), &[("trace.id", Some(&b"abc"[..]))]).unwrap();
     let records = RecordBatch::new(&builder.build()).unwrap().records(1 << 20).unwrap();
@@ -88,11 +93,11 @@ fn dates_are_compared_as_times() {
 #[test]
 fn the_habits_of_other_languages_get_a_hint() {
     let habits = r#"a:(b OR c); a:[1 TO 9]; +a; _exists_:a; a IN ('b'); a is null; /a/i; a=True; a=>1; 1<a<3; a>1,000;
-        "a b"=c; a[-1].b=c; 404 NOT FOUND"#;
+        a=b c; value.a>1 000; value.a b=c; a>8:00; a[-1].b=c; 404 NOT FOUND"#;
     assert_selects(
         |search| !Filter::parse(search).unwrap().hints.is_empty(),
         habits,
-        "a b; a=1; 'a=1'; NOT a",
+        "a b; a=1; 'a=1'; NOT a; a=1 AND b; a=1 'b'; a=1 b=2",
     );
 }
 
@@ -114,8 +119,8 @@ fn binary_data_is_found_as_it_is_shown() {
     );
     assert_selects(
         |search| matches_value(search, b"\0\0\0\0\x07\x08Oslo"),
-        "oslo; 0x0708; 07084f",
-        "value>a; value.a:",
+        "oslo; 0x0708",
+        "0x0709; value=null",
     );
     assert_selects(
         |search| matches_value(search, b"a\x1b\nbc"),
@@ -182,4 +187,70 @@ fn times_are_compared_with_all_their_digits() {
             "value.at>=2026-11-22T20:15:00.000029Z; value.at>1795378500000028; value.at=2026-11-22T20:15Z",
         );
     }
+}
+
+#[test]
+fn all_words_of_a_time_belong_to_it() {
+    // 2027-01-03T09:00:00.123456Z
+    for value in [r#"{"at":1798966800123.456}"#, r#"{"at":"2027-01-03 09:00:00.123456"}"#] {
+        assert_selects(
+            |search| matches_value(search, value.as_bytes()),
+            "value.at>=2027-01-03 8:00; at>=2027-01-03 10:00 +0100; value.at<2027-01-03 08:00 PM; value.at<2027-01-03 24:00;
+            value.at=2027-01-03 09:00:00.123456; (value.at > 2027-1-3 8 am UTC) order; value.at>now-36500d;
+            value.at > now - 36500 days; value.at>36500 days ago; value.at>'now-36500d'; value.at<2027-01-04 AND 17",
+            "value.at>=2027-01-03 9:01; value.at>=2027-01-03 09:00 -0100; value.at>now+36500d",
+        );
+    }
+    assert_selects(
+        |search| matches_value(search, br#"{"at":"09:30","state":"now"}"#),
+        "value.at>'08:00'; value.at=09:30; value.state=now; value.state>='now'",
+        "value.at>'10:00'",
+    );
+}
+
+#[test]
+fn a_time_that_is_understood_only_in_part_is_refused() {
+    let searches = "value.at>2027-01-03 8; value.at>2027-01-03 25:00; at>2027-01-03 8:00 CET; value.at=2027-01-03 8.00;
+        value.at>2027-01-03 8:00 (cest); value.at>8:00 Europe/Berlin; value.at>2027-01-03 20:00 PM; value.at>now-48;
+        value.at>now - 48; value.at>now()-1h; value.at>3d; value.at>2027-01-03 8:00 +1";
+    for search in searches.split(';') {
+        assert!(Filter::parse(search).is_err(), "{search}");
+    }
+}
+
+#[test]
+fn a_name_with_a_blank_is_put_in_quotes() {
+    assert_selects(
+        |search| matches_value(search, br#"{"first name":"Ann","a":[{"b: c":7}]}"#),
+        r#"value."first name"=Ann; value['first name'] = Ann; "first name"=Ann; .“first name”:an; value.a[0]["b: c"]>6;
+        a."b: c"=7; header."trace.id"=abc; header["trace.id"]:"#,
+        r#"value."first name"=Bob; value."last name":; "first name"!=Ann"#,
+    );
+    let filter = Filter::parse("value['first name']=Ann").unwrap();
+    assert_eq!(Vec::from_iter(filter.reading()), [r#"Read as: value."first name" is "Ann"."#]);
+}
+
+#[test]
+fn a_part_that_cannot_be_decoded_neither_matches_nor_differs() {
+    let avro = b"\0\0\0\0\x07\x08Oslo";
+    for search in
+        ["value.a!=NEW", "value.a=NEW", "NOT bergen", "07", "value>a", "value.a: order", "key=a OR a=1"]
+    {
+        assert_eq!(verdict(search, avro).map_err(|undecoded| undecoded.side), Err(Side::Value), "{search}");
+    }
+    assert_selects(
+        |search| matches_value(search, avro),
+        "order; value.a=1 OR key:17; value:",
+        "value.a=1 key=a",
+    );
+    assert!(verdict("value.a!=NEW", b"\x1f\x8b\0\0\0").is_err());
+    assert_eq!(verdict("bergen", b"\x1f\x8b\0\0\0"), Ok(false));
+}
+
+#[test]
+fn a_period_has_its_start_but_not_its_end() {
+    let period = Period::new(Some(5), Some(7)).unwrap().unwrap();
+    assert_eq!([4, 5, 6, 7].map(|time_ms| period.contains(time_ms)), [false, true, true, false]);
+    assert!(!Period::new(None, Some(7)).unwrap().unwrap().contains(-1));
+    assert!(Period::new(Some(7), Some(7)).is_err());
 }

@@ -8,10 +8,12 @@
 //!
 //! People paste log lines and pieces of JSON, so a word that fits no other rule is a text to find.
 
-use super::decimal::Decimal;
-use super::pasted::{split_at_mark, split_json};
-use super::term::{Field, Relation, Term, is_date};
-use super::{Expression, Filter, hints};
+use crate::decimal::Decimal;
+use crate::pasted::{split_at_mark, split_json};
+use crate::path::{self, field};
+use crate::term::{Field, Relation, Term};
+use crate::times::{self, is_time};
+use crate::{Expression, Filter, hints};
 use ottla_decode::json::unescaped;
 use std::cmp::Ordering;
 use std::collections::BTreeSet;
@@ -25,7 +27,7 @@ const QUOTES: [(char, char); 4] = [('"', '"'), ('\'', '\''), ('“', '”'), ('�
 const OR: [&str; 2] = ["OR", "||"];
 const AND: [&str; 2] = ["AND", "&&"];
 
-type Parsed<T> = Result<T, String>;
+pub type Parsed<T> = Result<T, String>;
 
 pub fn parse(text: &str) -> Parsed<Filter> {
     if text.len() > MAX_BYTES {
@@ -34,7 +36,8 @@ pub fn parse(text: &str) -> Parsed<Filter> {
     if text.trim().is_empty() {
         return Ok(Filter::default());
     }
-    let mut parser = Parser { rest: text, terms: 0, open_groups: 0, hints: BTreeSet::new() };
+    let mut parser =
+        Parser { rest: text, terms: 0, open_groups: 0, last_value: None, hints: BTreeSet::new() };
     let expression = parser.any(0)?;
     if !parser.rest.is_empty() {
         return Err(refusal("A closing parenthesis has no opening one"));
@@ -48,7 +51,7 @@ fn too_long() -> String {
     )
 }
 
-fn refusal(reason: &str) -> String {
+pub fn refusal(reason: &str) -> String {
     format!("{reason}. To search for such a text, put it in quotes.")
 }
 
@@ -57,7 +60,16 @@ struct Parser<'a> {
     rest: &'a str,
     terms: usize,
     open_groups: usize,
+    last_value: Option<ValueEnd>,
     hints: BTreeSet<String>,
+}
+
+/// The end of a field's operand without quotes, which the user may have meant to continue.
+#[derive(Clone, Copy)]
+struct ValueEnd {
+    /// The length of the search from the next word on.
+    rest_bytes: usize,
+    is_time: bool,
 }
 
 enum Operand {
@@ -143,7 +155,7 @@ impl Parser<'_> {
         }
         let start = self.rest;
         let (name, after_name) =
-            split_before(start, |next| next == ':' || next.is_whitespace() || is_sign(next));
+            path::split_name(start, |next| next == ':' || next.is_whitespace() || is_sign(next));
         let is_attached = after_name.starts_with(|next| next == ':' || is_sign(next));
         let (signs, _) = split_before(after_name.trim_start(), |next| !is_sign(next));
         if !is_attached && relation_of(signs).is_none() {
@@ -165,15 +177,14 @@ impl Parser<'_> {
     }
 
     fn unqualified_comparison(&mut self, name: &str) -> Option<Expression> {
-        let is_path = name.starts_with(|first: char| first.is_alphabetic() || "_@$.".contains(first))
-            && name.chars().all(|letter| letter.is_alphanumeric() || "_@$-.[]*".contains(letter));
+        let field = path::unqualified(name)?;
         // `https://host` and Base64 with its padding are texts.
         let operand = self.rest.trim_start_matches(|next| next == ':' || is_sign(next));
-        if !is_path || self.rest.starts_with(":/") || operand.trim().is_empty() {
+        if self.rest.starts_with(":/") || operand.trim().is_empty() {
             return None;
         }
         self.hint(hints::of_name(name));
-        self.comparison(Field::Value(path(&format!(".{name}")).ok()?)).ok()
+        self.comparison(field).ok()
     }
 
     /// `status: NEW` has an operand, but in `status: key=7` the first term asks whether the field exists.
@@ -223,10 +234,25 @@ impl Parser<'_> {
             )));
         }
         if matches!(self.clone().operand(true)?, Operand::Word(_)) {
+            self.check_word_after_value(word)?;
             let is_field = word.contains('.') && matches!(field(word), Ok(Some(_)));
             self.hint(hints::of_text(word).or(is_field.then(|| hints::OPERATORS.to_owned())));
         }
         self.condition(Field::Any, Relation::Contains)
+    }
+
+    fn check_word_after_value(&mut self, word: &str) -> Parsed<()> {
+        let Some(value) = self.last_value.filter(|value| value.rest_bytes == self.rest.len()) else {
+            return Ok(());
+        };
+        if value.is_time && times::may_continue(word) {
+            return Err(format!(
+                "{word} is not understood as a part of the time before it. Write a time such as \
+                 2026-11-22 20:15 +0100, or put AND between two terms."
+            ));
+        }
+        self.hint(Some(hints::of_word_after_value(word)));
+        Ok(())
     }
 
     fn condition(&mut self, field: Field, relation: Relation) -> Parsed<Expression> {
@@ -238,32 +264,46 @@ impl Parser<'_> {
         }
         let term = match self.operand(relation == Relation::Contains)? {
             Operand::Regex(source) => Term::new(field, Relation::MatchesRegex, source),
+            Operand::Quoted(text) if is_order && times::is_time_in_quotes(&text) => {
+                Term::new(field, relation, text).map(Term::with_relative_time)
+            }
             Operand::Quoted(text) => Term::new(field, relation, text),
-            Operand::Word(word) if is_order => Term::new(field, relation, self.limit(word)?),
+            Operand::Word(word) if is_order => {
+                let limit = self.complete_value(word, true);
+                check_limit(&limit)?;
+                self.hint(hints::of_limit(&limit));
+                Term::new(field, relation, limit).map(Term::with_relative_time)
+            }
             Operand::Word(word) => {
                 self.hint(hints::of_operand(&word));
-                Term::new(field, relation, word)
+                let text = if matches!(field, Field::Any) { word } else { self.complete_value(word, false) };
+                Term::new(field, relation, text)
             }
         };
         Ok(Expression::Term(term?.into()))
     }
 
-    /// Completes a date with the time of day after it. A mistyped number is not compared as text.
-    fn limit(&mut self, mut word: String) -> Parsed<String> {
-        loop {
-            let (next, after) = Self { rest: self.rest.trim_start(), ..self.clone() }.split_word();
-            let longer = format!("{word} {next}");
-            if !(next.contains(':') || next == "UTC") || !is_date(&longer) {
+    /// Takes as many further words as form a time with the first one.
+    fn complete_value(&mut self, mut value: String, is_limit: bool) -> String {
+        let mut ahead = self.clone();
+        let mut longer = value.clone();
+        for _ in 1..times::MAX_WORDS {
+            if !ahead.has_term() {
                 break;
             }
-            word = longer;
-            self.rest = after;
+            let (word, after) = ahead.split_word();
+            ahead.rest = after;
+            longer = format!("{longer} {word}");
+            if is_time(&longer) {
+                value.clone_from(&longer);
+                self.rest = after;
+            }
         }
-        let is_understood = Decimal::parse(word.as_bytes()).is_some() || is_date(&word);
-        if is_understood || word.starts_with(char::is_alphabetic) {
-            return Ok(word);
-        }
-        Err(format!("{word} is neither a number nor a date. To compare it as text, put it in quotes."))
+        // JavaScript writes the name of a zone in parentheses.
+        let rest_bytes = self.rest.trim_start().trim_start_matches('(').len();
+        let may_be_time = is_limit || value.starts_with(|first: char| first.is_ascii_digit());
+        self.last_value = Some(ValueEnd { rest_bytes, is_time: may_be_time && is_time(&value) });
+        value
     }
 
     fn operand(&mut self, may_be_regex: bool) -> Parsed<Operand> {
@@ -276,11 +316,10 @@ impl Parser<'_> {
                     if after.chars().next().is_none_or(|next| next.is_whitespace() || next == ')') =>
                 {
                     self.rest = after;
-                    let resolved = || String::from_utf8_lossy(&unescaped(inner.as_bytes())).into_owned();
                     return Ok(if is_regex {
                         Operand::Regex(inner.to_owned())
                     } else {
-                        Operand::Quoted(resolved())
+                        Operand::Quoted(resolved(inner))
                     });
                 }
                 None if !is_regex => return Err("A quote is not closed.".to_owned()),
@@ -305,6 +344,23 @@ impl<'a> Parser<'a> {
     }
 }
 
+/// A mistyped number or time is not compared as text.
+fn check_limit(limit: &str) -> Parsed<()> {
+    let is_text = limit.starts_with(char::is_alphabetic) && !times::is_meant_as_distance(limit);
+    if is_text || Decimal::parse(limit.as_bytes()).is_some() || is_time(limit) {
+        return Ok(());
+    }
+    Err(format!(
+        "{limit} is neither a number nor a time such as 2026-11-22 20:15 or now-48h. To compare it as text, put \
+         it in quotes."
+    ))
+}
+
+/// The text between two quotes, without its escapes.
+pub fn resolved(inner: &str) -> String {
+    String::from_utf8_lossy(&unescaped(inner.as_bytes())).into_owned()
+}
+
 fn joined(parts: Vec<Expression>, join: fn(Vec<Expression>) -> Expression) -> Expression {
     <[Expression; 1]>::try_from(parts).map_or_else(join, |[only]| only)
 }
@@ -314,11 +370,11 @@ fn after_keyword<'a>(text: &'a str, spellings: &[&str]) -> Option<&'a str> {
     spellings.contains(&word).then_some(after)
 }
 
-fn split_before(text: &str, is_end: impl FnMut(char) -> bool) -> (&str, &str) {
+pub fn split_before(text: &str, is_end: impl FnMut(char) -> bool) -> (&str, &str) {
     text.find(is_end).and_then(|at| text.split_at_checked(at)).unwrap_or((text, ""))
 }
 
-fn closing_quote(opening: char) -> Option<char> {
+pub fn closing_quote(opening: char) -> Option<char> {
     QUOTES.iter().find(|pair| pair.0 == opening).map(|pair| pair.1)
 }
 
@@ -335,26 +391,4 @@ fn relation_of(signs: &str) -> Option<Relation> {
         ">" | ">=" => Some(Relation::Compares { order: Ordering::Greater, or_equal }),
         _ => None,
     }
-}
-
-/// Returns `None` if the name does not begin with a part of a record.
-fn field(name: &str) -> Parsed<Option<Field>> {
-    let (part, steps) = split_before(name, |next| ".[".contains(next));
-    Ok(match part.to_ascii_lowercase().as_str() {
-        "key" => Some(Field::Key(path(steps)?)),
-        "value" => Some(Field::Value(path(steps)?)),
-        "header" | "headers" => steps.strip_prefix('.').map(|name| Field::Header(name.to_owned())),
-        _ => None,
-    })
-}
-
-/// Parses steps such as `.items.0.sku`, `.items[0].sku` and `.items[*].sku`.
-fn path(steps: &str) -> Parsed<Vec<String>> {
-    let dotted = steps.replace("[*]", "").replace("[]", "").replace('[', ".").replace(']', "");
-    let names: Vec<_> =
-        dotted.split('.').skip(1).map(|name| name.trim_matches(['"', '\'']).to_owned()).collect();
-    if names.iter().any(|name| name.is_empty() || name == "*") || steps.contains("[-") {
-        return Err(refusal(&format!("Each step of the path {steps} needs a name, or an index from 0 up")));
-    }
-    Ok(names)
 }

@@ -3,7 +3,7 @@
 use std::cmp::Ordering;
 
 /// The number `0.DIGITS × 10^exponent`. The digits neither begin nor end with a zero, and zero has none.
-#[derive(Debug, PartialEq, Eq)]
+#[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Decimal {
     /// The order of the number and zero.
     sign: Ordering,

@@ -1,20 +1,38 @@
-//! The language of a search (see `docs/develop/records.md`). It executes nothing, and matches in linear time.
+//! The search for records that the console and `ottla consume` share (see `docs/develop/records.md`).
+//!
+//! The crate does no I/O. A search executes nothing, and matches in linear time.
+
+// The console runs this in a broker, which a panic would abort.
+#![cfg_attr(
+    not(test),
+    deny(clippy::indexing_slicing, clippy::string_slice, clippy::expect_used, clippy::panic)
+)]
 
 mod decimal;
 mod hints;
+pub mod json;
 mod pasted;
+mod path;
+mod period;
+mod record;
 mod syntax;
 mod term;
 #[cfg(test)]
 mod tests;
+mod times;
+mod verdict;
+
+pub use period::Period;
+pub use record::Record;
+pub use term::is_shown_as_hex;
+pub use verdict::{Undecoded, Unsearched, Verdict};
 
 use ottla_decode::Decoder;
-use ottla_records::RecordRef;
 use std::collections::BTreeSet;
 use std::fmt;
 use term::Term;
 
-#[derive(Debug, Default)]
+#[derive(Debug, Clone, Default)]
 pub struct Filter {
     /// `None` matches every record.
     expression: Option<Expression>,
@@ -23,7 +41,7 @@ pub struct Filter {
 }
 
 /// The parser limits the depth, and so the recursion of the methods.
-#[derive(Debug)]
+#[derive(Debug, Clone)]
 enum Expression {
     Term(Box<Term>),
     Not(Box<Expression>),
@@ -40,8 +58,9 @@ impl Filter {
         self.expression.is_none()
     }
 
-    pub fn matches(&self, record: &RecordRef<'_>, decoder: &Decoder) -> bool {
-        self.expression.as_ref().is_none_or(|expression| expression.matches(record, decoder))
+    /// The decoder must have been given the schemas of the record.
+    pub fn matches(&self, record: &impl Record, decoder: &Decoder) -> Verdict {
+        self.expression.as_ref().map_or(Ok(true), |expression| expression.matches(record, decoder))
     }
 
     /// Sentences that say how the search was understood.
@@ -52,17 +71,21 @@ impl Filter {
 }
 
 /// Writes any text as the operand of a term.
-pub fn quoted(text: &str) -> String {
+fn quoted(text: &str) -> String {
     serde_json::Value::from(text).to_string()
 }
 
 impl Expression {
-    fn matches(&self, record: &RecordRef<'_>, decoder: &Decoder) -> bool {
+    fn matches(&self, record: &impl Record, decoder: &Decoder) -> Verdict {
         match self {
             Self::Term(term) => term.matches(record, decoder),
-            Self::Not(inner) => !inner.matches(record, decoder),
-            Self::All(parts) => parts.iter().all(|part| part.matches(record, decoder)),
-            Self::Any(parts) => parts.iter().any(|part| part.matches(record, decoder)),
+            Self::Not(inner) => Ok(!inner.matches(record, decoder)?),
+            Self::All(parts) => {
+                verdict::combine(false, parts.iter().map(|part| part.matches(record, decoder)))
+            }
+            Self::Any(parts) => {
+                verdict::combine(true, parts.iter().map(|part| part.matches(record, decoder)))
+            }
         }
     }
 }
