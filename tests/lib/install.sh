@@ -134,11 +134,11 @@ install_java_programs() {
     export OTTLA_TEST_JAVA=$classes
 }
 
-# Builds the workspace's programs in OTTLA_PROFILE; sets PROGRAMS to their folder. With the examples Cargo resolves the
-# same features as for the tests, so that a build for either serves both. Later steps find the folder in
+# Builds the workspace's programs in OTTLA_TEST_PROFILE; sets PROGRAMS to their folder. With the examples Cargo
+# resolves the same features as for the tests, so that a build for either serves both. Later steps find the folder in
 # OTTLA_TEST_PROGRAMS.
 build_programs() {
-  local profile=${OTTLA_PROFILE:-dev}
+  local profile=${OTTLA_TEST_PROFILE:-dev}
   if [ -z "${OTTLA_TEST_PROGRAMS:-}" ]; then
     (cd "$ROOT" && cargo build -q --locked --profile "$profile" --workspace --bins --examples) || return
     export OTTLA_TEST_PROGRAMS=${CARGO_TARGET_DIR:-$ROOT/target}/${profile/#dev/debug}

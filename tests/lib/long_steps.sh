@@ -55,9 +55,11 @@ step_buckets() {
 }
 
 # These two print their measurements, and would be too slow without optimization.
-step_capacity() { OTTLA_PROFILE=${OTTLA_PROFILE:-release} run_pytest clients --all -s test_cluster_capacity.py; }
+step_capacity() {
+  OTTLA_TEST_PROFILE=${OTTLA_TEST_PROFILE:-release} run_pytest clients --all -s test_cluster_capacity.py
+}
 
-step_soak() { OTTLA_PROFILE=${OTTLA_PROFILE:-release} run_pytest clients --all -s test_cluster_soak.py; }
+step_soak() { OTTLA_TEST_PROFILE=${OTTLA_TEST_PROFILE:-release} run_pytest clients --all -s test_cluster_soak.py; }
 
 # The tests with Karapace, which is not on PyPI. Unless OTTLA_TEST_KARAPACE_PYTHON names a Python that has it, the other
 # applications move without it, and the tests are reported as skipped.

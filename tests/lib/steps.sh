@@ -63,7 +63,7 @@ step_optimize() { cargo build "${OPTIMIZED[@]}" --bins; }
 
 # Makes the later steps test that broker beside the other programs of the profile dev, unless another was chosen.
 use_optimized_broker() {
-  [ -z "${OTTLA_PROFILE:-}" ] || return 0
+  [ -z "${OTTLA_TEST_PROFILE:-}" ] || return 0
   build_programs && mkdir "$LOGS/programs" || return
   ln -sr "$TARGET/sim/ottla" "$PROGRAMS"/{ottla-operator,crdgen,examples} "$LOGS/programs" || return
   export OTTLA_TEST_PROGRAMS=$LOGS/programs
