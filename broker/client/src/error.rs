@@ -59,6 +59,9 @@ fn default_message(code: ErrorCode) -> &'static str {
         ErrorCode::KafkaStorageError => "the broker's disk or bucket failed",
         ErrorCode::UnsupportedVersion => "the broker does not support this request",
         ErrorCode::NonEmptyGroup => "the group has members; stop them first",
+        ErrorCode::InconsistentGroupProtocol => {
+            "the group has another type, or its members use another assignor"
+        }
         ErrorCode::GroupIdNotFound => "no such group",
         ErrorCode::TransactionalIdNotFound => "no such transactional id",
         ErrorCode::ConcurrentTransactions => "the previous transaction is still being completed",

@@ -9,6 +9,7 @@ mod admin;
 mod client;
 mod connection;
 mod consumer;
+mod consumer_group;
 mod error;
 pub mod mirror;
 mod options;
@@ -32,6 +33,7 @@ pub use admin::{
 pub use client::{Client, Dialer};
 pub use connection::{Connection, ResponseSender};
 pub use consumer::{Consumer, ConsumerOptions, Fetched, FetchedRecord, Isolation, Start};
+pub use consumer_group::Membership;
 pub use error::{ApiError, ClientError};
 pub use options::{ClientOptions, DelayListener};
 pub use ottla_protocol::cluster_admin::activity;

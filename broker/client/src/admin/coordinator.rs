@@ -68,6 +68,13 @@ impl Admin {
         self.coordinator(CoordinatorKey::Group(group)).await
     }
 
+    /// Does not wait for a broker that hangs while others respond.
+    pub(crate) async fn connect_to_coordinator(&self, group: &str) -> Result<Connection, ClientError> {
+        let asked = self.client.any().await?;
+        let id = self.client.unless_silent(asked.address(), self.group_coordinator_id(group)).await?;
+        self.client.broker_unless_silent(id).await
+    }
+
     async fn coordinator(&self, key: CoordinatorKey<'_>) -> Result<i32, ClientError> {
         let (key_type, id) = match key {
             CoordinatorKey::Group(id) => (0, id),

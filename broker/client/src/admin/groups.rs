@@ -141,26 +141,13 @@ impl Admin {
     ) -> Result<(), ClientError> {
         let what = || format!("committing offsets of group {group:?}");
         self.with_coordinator(Group(group), async |connection, _| {
-            let mut topics: BTreeMap<&str, Vec<OffsetCommitRequestPartition>> = BTreeMap::new();
-            for (at, committed) in offsets {
-                let partition = OffsetCommitRequestPartition::default()
-                    .with_partition_index(at.partition)
-                    .with_committed_offset(committed.offset)
-                    .with_committed_metadata(Some(text(&committed.metadata)));
-                topics.entry(&at.topic).or_default().push(partition);
-            }
-            let topics = topics.into_iter().map(|(topic, partitions)| {
-                OffsetCommitRequestTopic::default()
-                    .with_name(TopicName(text(topic)))
-                    .with_partitions(partitions)
-            });
-            let request = OffsetCommitRequest::default()
-                .with_group_id(GroupId(text(group)))
-                .with_topics(topics.collect());
-            let response = connection.send(request).await?;
-            let codes = response.topics.iter().flat_map(|topic| &topic.partitions);
-            let failed = codes.map(|partition| partition.error_code).find(|code| *code != 0);
-            ApiError::check_code(failed.unwrap_or(0)).map_err(|error| explain_commit_error(what(), error))
+            let request = OffsetCommitRequest::default().with_group_id(GroupId(text(group)));
+            let offsets = offsets
+                .iter()
+                .map(|(at, committed)| (at, committed.offset, committed.metadata.as_str()))
+                .collect();
+            let code = commit(&connection, request, offsets).await?;
+            ApiError::check_code(code).map_err(|error| explain_commit_error(what(), error))
         })
         .await
     }
@@ -206,6 +193,28 @@ impl Admin {
         })
         .await
     }
+}
+
+/// Sends `request` with these offsets and their metadata. Returns the first error code, or 0.
+pub(crate) async fn commit(
+    connection: &Connection,
+    request: OffsetCommitRequest,
+    offsets: Vec<(&TopicPartition, i64, &str)>,
+) -> Result<i16, ClientError> {
+    let mut topics: BTreeMap<&str, Vec<OffsetCommitRequestPartition>> = BTreeMap::new();
+    for (at, offset, metadata) in offsets {
+        let partition = OffsetCommitRequestPartition::default()
+            .with_partition_index(at.partition)
+            .with_committed_offset(offset)
+            .with_committed_metadata(Some(text(metadata)));
+        topics.entry(&at.topic).or_default().push(partition);
+    }
+    let topics = topics.into_iter().map(|(topic, partitions)| {
+        OffsetCommitRequestTopic::default().with_name(TopicName(text(topic))).with_partitions(partitions)
+    });
+    let response = connection.send(request.with_topics(topics.collect())).await?;
+    let partitions = response.topics.iter().flat_map(|topic| &topic.partitions);
+    Ok(partitions.map(|partition| partition.error_code).find(|code| *code != 0).unwrap_or(0))
 }
 
 /// The coordinator treats an admin commit to an active group as one from an unknown member. This replaces the
@@ -352,7 +361,7 @@ async fn describe_classic(
 }
 
 /// Decodes a `ConsumerProtocolAssignment`. Other protocol types, such as Connect, use other formats.
-fn assignment(bytes: Bytes) -> Result<Vec<TopicPartition>, WireError> {
+pub(crate) fn assignment(bytes: Bytes) -> Result<Vec<TopicPartition>, WireError> {
     let mut reader = Reader::new(bytes, false);
     reader.i16()?;
     let mut partitions = Vec::new();

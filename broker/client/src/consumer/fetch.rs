@@ -23,7 +23,6 @@ pub(super) struct BrokerFetch {
 #[derive(Debug)]
 pub(super) struct PartitionResult {
     pub(super) fetched: Fetched,
-    pub(super) next_offset: i64,
     pub(super) end: i64,
 }
 
@@ -118,7 +117,12 @@ fn accept(
         Isolation::ReadCommitted if data.last_stable_offset >= 0 => data.last_stable_offset,
         _ => data.high_watermark,
     };
-    let fetched =
-        Fetched { topic: topic.clone(), partition: *partition, high_watermark: data.high_watermark, records };
-    Ok(PartitionResult { fetched, next_offset, end })
+    let fetched = Fetched {
+        topic: topic.clone(),
+        partition: *partition,
+        high_watermark: data.high_watermark,
+        next_offset,
+        records,
+    };
+    Ok(PartitionResult { fetched, end })
 }

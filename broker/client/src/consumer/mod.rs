@@ -83,6 +83,8 @@ pub struct Fetched {
     pub topic: String,
     pub partition: i32,
     pub high_watermark: i64,
+    /// The position after these records, and after the markers and aborted records that follow them.
+    pub next_offset: i64,
     /// Empty if the position has only passed markers, aborted records or compacted batches.
     pub records: Vec<FetchedRecord>,
 }
@@ -298,11 +300,11 @@ impl Consumer {
                 continue;
             }
             let failed = match outcome {
-                Ok(PartitionResult { fetched, next_offset, end }) => {
-                    position.offset = next_offset;
+                Ok(PartitionResult { fetched, end }) => {
+                    position.offset = fetched.next_offset;
                     position.end = Some(end);
                     position.failing_since = None;
-                    if next_offset > requested {
+                    if fetched.next_offset > requested {
                         self.ready.push_back(fetched);
                     }
                     continue;

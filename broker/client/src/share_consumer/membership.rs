@@ -126,21 +126,12 @@ impl Heartbeats {
         }
     }
 
-    async fn find_coordinator(&self) -> Result<Connection, ClientError> {
-        let client = self.admin.client();
-        let asked = client.any().await?;
-        let id = client
-            .unless_silent(asked.address(), self.admin.group_coordinator_id(&self.member.group))
-            .await?;
-        client.broker_unless_silent(id).await
-    }
-
     /// Returns the time until the next heartbeat.
     async fn send(&mut self) -> Result<Duration, ClientError> {
         // A heartbeat with the subscription is answered with the assignment, which a lost response may have held.
         let (coordinator, topics) = match self.coordinator.take() {
             Some(known) => (known, None),
-            None => (self.find_coordinator().await?, Some(self.topics.clone())),
+            None => (self.admin.connect_to_coordinator(&self.member.group).await?, Some(self.topics.clone())),
         };
         let request = ShareGroupHeartbeatRequest::default()
             .with_group_id(GroupId(self.member.group.clone()))
