@@ -5,9 +5,11 @@
 mod args;
 mod command_config;
 mod commands;
+mod connect;
 mod exit;
 mod input;
 mod output;
+mod profile;
 mod progress;
 mod schemas;
 
@@ -66,6 +68,9 @@ enum Command {
     /// Create, list and delete SCRAM users.
     #[command(visible_alias = "users")]
     User(commands::user::UserArgs),
+    /// Save the addresses and logins of clusters under names.
+    #[command(visible_alias = "profiles")]
+    Profile(commands::profile::ProfileArgs),
     /// Inspect the log files in a data directory.
     Log(commands::log_dump::LogArgs),
     /// Inspect and administer the cluster.
@@ -116,6 +121,7 @@ fn main() -> ExitCode {
         Command::Queue(args) => client(commands::queue::run(args)),
         Command::Transaction(args) => client(commands::transaction::run(args)),
         Command::User(args) => client(commands::user::run(args)),
+        Command::Profile(args) => client(commands::profile::run(args)),
         Command::Soak(args) => block_on(commands::soak::run(args)),
         Command::Status(args) => client(commands::cluster::health::run(args)),
         Command::Ready(args) => client(commands::ready::run(args)),

@@ -24,6 +24,7 @@ class Shell:
             **clean_environment(),
             "PATH": f"{folder}/bin:{os.environ['PATH']}",
             "OTTLA_BOOTSTRAP": bootstrap,
+            "XDG_CONFIG_HOME": str(folder / "config"),
         }
         if properties := os.environ.get("TEST_CLIENT_PROPERTIES"):
             self.environment["OTTLA_COMMAND_CONFIG"] = properties

@@ -12,6 +12,7 @@ pub(crate) mod import;
 pub(crate) mod log_dump;
 pub(crate) mod mirror;
 pub(crate) mod produce;
+pub(crate) mod profile;
 pub(crate) mod queue;
 pub(crate) mod quota;
 pub(crate) mod ready;

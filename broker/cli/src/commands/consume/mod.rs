@@ -2,27 +2,26 @@
 
 mod environment;
 mod exec;
+mod group;
 mod pipe;
 mod queue;
+mod reader;
 mod render;
+mod search;
 
-use crate::args::ConnectArgs;
-use crate::output::{self, note};
-use crate::progress::Progress;
+use crate::args::{ConnectArgs, seconds};
 use crate::schemas::{SchemaArgs, WORKER};
 use crate::time;
-use anyhow::{Context, bail, ensure};
+use anyhow::bail;
 use clap::Args;
 use clap::builder::NonEmptyStringValueParser;
-use ottla_admin::text::abbreviate;
-use ottla_client::{Admin, Client, Consumer, ConsumerOptions, Isolation, OffsetSpec, Start};
+use ottla_client::Start;
 use ottla_decode::{self as decode, Formats, Side};
 use ottla_schemas::Reading;
-use ottla_types::TopicPartition;
+use ottla_search::Filter;
 use render::Renderer;
 pub(crate) use render::with_contents;
-use std::collections::BTreeMap;
-use std::io::{IsTerminal, Write};
+use std::io::IsTerminal;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -33,6 +32,9 @@ Examples:
   ottla consume orders --from -5 --until-end         the last five of each partition
   ottla consume orders -p 0 --from 1000
   ottla consume orders --from @2026-11-22T20:00:00Z  records since that time
+  ottla consume orders --from @2h --until now -e     the records of the last two hours
+  ottla consume orders --from-beginning -e --search 'value.total>200'
+  ottla consume orders --group audit                 continue where this consumer group has stopped
   ottla consume orders --keys --headers --offsets
   ottla consume orders --format json | jq .value
   ottla consume orders --keys --decode               binary numbers and escaped JSON as text
@@ -50,7 +52,8 @@ const MAX_JSON_BYTES: usize = 256 << 20;
 const INTERRUPTED: &str = "interrupted";
 const TIMED_OUT: &str = "--timeout has passed";
 /// A share group decides these for all of its members.
-const POSITION_OPTIONS: [&str; 5] = ["partition", "from", "from_beginning", "until_end", "committed"];
+const POSITION_OPTIONS: [&str; 8] =
+    ["partition", "from", "from_beginning", "until", "until_end", "search", "committed", "group"];
 
 #[derive(Debug, Args)]
 #[command(after_help = EXAMPLES)]
@@ -62,20 +65,34 @@ pub(crate) struct ConsumeArgs {
     #[arg(short, long, value_delimiter = ',')]
     partition: Vec<i32>,
     /// Start position: `beginning`, `end`, an offset, -N for the last N offsets of each partition (transaction
-    /// markers count too), or @TIME (a Unix time or 2026-11-22T20:15:00Z).
-    #[arg(long, value_name = "POSITION", default_value = "end", value_parser = from, allow_hyphen_values = true)]
-    from: StartPosition,
+    /// markers count too), or @TIME, such as @2026-11-22T20:15:00Z, @8:00 or @3d [default: end, or beginning with
+    /// --until].
+    #[arg(long, value_name = "POSITION", value_parser = from, allow_hyphen_values = true)]
+    from: Option<StartPosition>,
     /// Start at the earliest available offset.
     #[arg(long, conflicts_with = "from")]
     from_beginning: bool,
+    /// Print only records with a timestamp before this time or age. Implies --until-end, because an older record
+    /// can follow a newer one.
+    #[arg(long, value_name = "TIME", value_parser = until)]
+    until: Option<i64>,
+    /// Print only records that match this search, which is written as in the console.
+    #[arg(long, value_name = "SEARCH", value_parser = Filter::parse, allow_hyphen_values = true)]
+    search: Option<Filter>,
+    /// Join this consumer group, and commit the records that are printed. --from applies to partitions without a
+    /// committed offset.
+    #[arg(short, long, short_alias = 'G', value_name = "GROUP", value_parser = NonEmptyStringValueParser::new(),
+        conflicts_with_all = ["partition", "until", "search"])]
+    group: Option<String>,
     /// Exit after this many records.
     #[arg(short = 'n', long, visible_alias = "count", value_name = "N")]
     max_messages: Option<u64>,
     /// Exit on reaching the end offsets that the partitions had at startup.
     #[arg(short = 'e', long)]
     until_end: bool,
-    /// Exit if no record arrives for this many seconds. The exit code is 1 if records remain, or --count is not reached.
-    #[arg(long, value_name = "SECONDS", value_parser = seconds)]
+    /// Exit if no record arrives for this time, in seconds or with a unit. The exit code is 1 if records remain, or
+    /// --count is not reached.
+    #[arg(long, value_name = "DURATION", value_parser = seconds)]
     timeout: Option<Duration>,
     /// Output format: `text`, `json` or a template (see below).
     #[arg(short, long, default_value = "text", value_parser = render::format)]
@@ -136,7 +153,16 @@ pub(crate) struct ConsumeArgs {
 
 impl ConsumeArgs {
     pub(crate) fn handles_signals(&self) -> bool {
-        self.queue.is_some()
+        self.queue.is_some() || self.group.is_some()
+    }
+
+    fn start(&self) -> StartPosition {
+        let from_beginning = self.from_beginning || self.until.is_some();
+        self.from.unwrap_or(StartPosition::At(if from_beginning { Start::Beginning } else { Start::End }))
+    }
+
+    const fn stops_at_end(&self) -> bool {
+        self.until_end || self.until.is_some()
     }
 
     /// Fails if the command has ended for this `cause` with fewer records than `--count`.
@@ -151,7 +177,8 @@ impl ConsumeArgs {
         let formats =
             Formats { key: self.key_as.unwrap_or_default(), value: self.value_as.unwrap_or_default() };
         let registry = self.schemas.registry(&self.connect)?.map(Arc::new);
-        let mut reading = Reading::new(formats, registry, MAX_JSON_BYTES);
+        let mut reading =
+            Reading::new(self.topics.first().map_or("", String::as_str), formats, registry, MAX_JSON_BYTES);
         for side in [Side::Key, Side::Value] {
             if let Some(file) = self.schemas.file(side) {
                 let compiled = file.compile(WORKER).await.map_err(anyhow::Error::msg)?;
@@ -197,10 +224,9 @@ fn from(text: &str) -> Result<StartPosition, String> {
     }
 }
 
-fn seconds(text: &str) -> Result<Duration, &'static str> {
-    let seconds =
-        text.parse::<f64>().ok().filter(|seconds| *seconds >= 0.0).ok_or("must be a number of seconds")?;
-    Ok(Duration::from_secs_f64(seconds.min(1e9)))
+/// Takes the mark that `--from` needs too.
+fn until(text: &str) -> Result<i64, String> {
+    time::parse_time_or_age(text.strip_prefix('@').unwrap_or(text))
 }
 
 fn time_limit(text: &str) -> Result<Duration, String> {
@@ -214,161 +240,11 @@ fn time_limit(text: &str) -> Result<Duration, String> {
 }
 
 pub(crate) async fn run(args: Box<ConsumeArgs>) -> anyhow::Result<()> {
-    let mut renderer = args.renderer().await?;
-    if let Some(group) = &args.queue {
-        return queue::run(&args, group, renderer).await;
-    }
-    if let (StartPosition::At(Start::Timestamp(time_ms)), false) = (args.from, args.quiet) {
-        note!("reading from {}", time::format(time_ms));
-    }
-    let client = args.connect.connect().await?;
-    let isolation = if args.committed { Isolation::ReadCommitted } else { Isolation::ReadUncommitted };
-    let options = ConsumerOptions { isolation, ..ConsumerOptions::default() };
-    let mut reader = Reader {
-        consumer: Consumer::new(client.clone(), options),
-        ends: BTreeMap::new(),
-        seen: 0,
-        progress: Progress::beside_output(args.quiet),
-    };
-    reader.assign(&client, &args, isolation).await?;
-    let read = tokio::select! {
-        read = reader.read(&args, &mut renderer) => read,
-        _ = tokio::signal::ctrl_c() => if args.until_end {
-            Err(reader.unfinished(INTERRUPTED))
-        } else {
-            args.ensure_count(reader.seen, INTERRUPTED)
-        },
-        () = output::closed() => return Ok(()),
-    };
-    read?;
-    if !args.quiet {
-        note!("{}", output::count(usize::try_from(reader.seen).unwrap_or(usize::MAX), "record"));
-    }
-    Ok(())
-}
-
-struct Reader {
-    consumer: Consumer,
-    /// The end offsets at startup; empty without `--until-end` and `--timeout`.
-    ends: BTreeMap<(String, i32), i64>,
-    seen: u64,
-    progress: Progress,
-}
-
-impl Reader {
-    async fn assign(
-        &mut self,
-        client: &Client,
-        args: &ConsumeArgs,
-        isolation: Isolation,
-    ) -> anyhow::Result<()> {
-        let admin = Admin::new(client.clone());
-        let from = if args.from_beginning { StartPosition::At(Start::Beginning) } else { args.from };
-        let mut partitions = Vec::new();
-        for (topic, described) in admin.describe_topics(&args.topics).await? {
-            let described =
-                described.with_context(|| format!("cannot read {topic:?} (see `ottla topic list`)"))?;
-            let all: Vec<i32> = described.partitions.iter().map(|partition| partition.index).collect();
-            if let Some(missing) = args.partition.iter().find(|requested| !all.contains(requested)) {
-                bail!(
-                    "partition {missing} does not exist: topic {topic:?} has {}",
-                    output::count(all.len(), "partition")
-                );
-            }
-            let indexes = if args.partition.is_empty() { &all } else { &args.partition };
-            partitions.extend(indexes.iter().map(|index| TopicPartition::new(&topic, *index)));
-        }
-        let needs_ends = args.until_end || args.timeout.is_some();
-        let ends = match (needs_ends, from) {
-            (false, StartPosition::At(_)) => BTreeMap::new(),
-            _ => admin.offsets(&partitions, OffsetSpec::Latest, isolation).await?,
-        };
-        match from {
-            StartPosition::At(start) => self.consumer.assign_all(&partitions, start).await?,
-            StartPosition::BeforeEnd(records) => {
-                for (at, first) in admin.offsets(&partitions, OffsetSpec::Earliest, isolation).await? {
-                    let start = Start::Offset((ends[&at] - records).max(first));
-                    self.consumer.assign(&at.topic, at.partition, start).await?;
-                }
-            }
-        }
-        if needs_ends {
-            self.ends.extend(ends.into_iter().map(|(at, end)| ((at.topic, at.partition), end)));
-        }
-        if args.until_end {
-            self.drop_finished();
-        }
-        Ok(())
-    }
-
-    /// Names the offsets that existed at startup and have not been fetched.
-    fn unread(&self) -> Vec<String> {
-        let unread = self.consumer.positions().filter_map(|(topic, partition, offset)| {
-            let end = *self.ends.get(&(topic.to_owned(), partition))?;
-            (offset < end).then(|| format!("offsets {offset} to {} of {topic}-{partition}", end - 1))
-        });
-        unread.collect()
-    }
-
-    fn unfinished(&self, cause: &str) -> anyhow::Error {
-        let unread = self.unread();
-        let rest = if unread.is_empty() { "the last records".to_owned() } else { abbreviate(&unread) };
-        anyhow::anyhow!("{cause} after {}; not read: {rest}", output::count(self.seen as usize, "record"))
-    }
-
-    /// Stops reading partitions whose end is reached.
-    fn drop_finished(&mut self) {
-        let done: Vec<(String, i32)> = self
-            .consumer
-            .positions()
-            .filter(|(topic, partition, offset)| {
-                self.ends.get(&((*topic).to_owned(), *partition)).is_some_and(|end| *offset >= *end)
-            })
-            .map(|(topic, partition, _)| (topic.to_owned(), partition))
-            .collect();
-        for (topic, partition) in done {
-            self.consumer.finish(&topic, partition);
-        }
-    }
-
-    async fn read(&mut self, args: &ConsumeArgs, renderer: &mut Renderer) -> anyhow::Result<()> {
-        let mut out = std::io::BufWriter::with_capacity(1 << 16, std::io::stdout());
-        while !(args.until_end && self.consumer.is_idle()) {
-            if args.max_messages.is_some_and(|max| self.seen >= max) {
-                break;
-            }
-            let wait = args.timeout.unwrap_or(Duration::from_secs(3600));
-            let Some(fetched) = self.consumer.poll(wait).await? else {
-                if args.timeout.is_none() {
-                    continue;
-                }
-                // A quota or a missing leader is as silent as the end of a log.
-                ensure!(self.unread().is_empty(), self.unfinished(TIMED_OUT));
-                return if args.until_end { Ok(()) } else { args.ensure_count(self.seen, TIMED_OUT) };
-            };
-            let end = self
-                .ends
-                .get(&(fetched.topic.clone(), fetched.partition))
-                .copied()
-                .filter(|_| args.until_end);
-            for record in &fetched.records {
-                if args.max_messages.is_some_and(|max| self.seen >= max)
-                    || end.is_some_and(|end| record.offset >= end)
-                {
-                    break;
-                }
-                renderer.prepare(record).await;
-                renderer.write(&mut out, &fetched.topic, fetched.partition, record)?;
-                self.seen += 1;
-            }
-            out.flush()?;
-            let seen = self.seen;
-            self.progress.show(|| format!("{seen} records"));
-            if args.until_end {
-                self.drop_finished();
-            }
-        }
-        Ok(out.flush()?)
+    let renderer = args.renderer().await?;
+    match (&args.queue, &args.group) {
+        (Some(queue), _) => queue::run(&args, queue, renderer).await,
+        (None, Some(group)) => group::run(&args, group, renderer).await,
+        (None, None) => search::run(&args, renderer).await,
     }
 }
 

@@ -3,9 +3,10 @@
 //! A write to a pipe or a socket only fills a buffer of the kernel, which is discarded if the reader exits.
 
 use std::fs::File;
-use std::io::{self, ErrorKind};
+use std::io::{self, ErrorKind, Write};
 use std::os::fd::{AsFd, AsRawFd};
 use std::os::unix::fs::FileTypeExt;
+use std::sync::Arc;
 use std::time::Duration;
 
 /// No event says that a buffer has become empty, so it is polled, with pauses that double.
@@ -18,6 +19,17 @@ pub(super) struct Pipe {
     is_socket: bool,
 }
 
+/// Writes to stdout, and waits until a pipe is read. A slow reader does not block heartbeats and renewals.
+pub(super) async fn print(pipe: Option<Arc<Pipe>>, bytes: Vec<u8>) -> anyhow::Result<()> {
+    let written = tokio::task::spawn_blocking(move || {
+        let mut out = io::stdout().lock();
+        out.write_all(&bytes)?;
+        out.flush()?;
+        pipe.map_or(Ok(()), |pipe| pipe.wait_until_read())
+    });
+    Ok(written.await??)
+}
+
 impl Pipe {
     /// Returns `None` for a file or a terminal, which keeps what was written.
     pub(super) fn of_stdout() -> io::Result<Option<Self>> {
@@ -27,7 +39,7 @@ impl Pipe {
     }
 
     /// Blocks until the buffer is empty. Fails with `BrokenPipe` if the reader leaves something unread.
-    pub(super) fn wait_until_read(&self) -> io::Result<()> {
+    fn wait_until_read(&self) -> io::Result<()> {
         let mut pause = FIRST_PAUSE;
         loop {
             // A reader may take the last byte and exit between these two calls, so their order matters.

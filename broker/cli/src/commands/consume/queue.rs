@@ -6,7 +6,7 @@
 //! The first signal lets the current records finish, and the second abandons them. The consumers are closed in either
 //! case. Each of several commands has its own, so that the group sees which job has stopped a worker.
 
-use super::pipe::Pipe;
+use super::pipe::{self, Pipe};
 use super::render::{Format, Renderer};
 use super::{ConsumeArgs, INTERRUPTED, TIMED_OUT, environment, exec};
 use crate::commands::group::share::hint_before_joining;
@@ -21,7 +21,6 @@ use ottla_node::process::signals::StopSignals;
 use ottla_types::ErrorCode;
 use std::cell::Cell;
 use std::convert::Infallible;
-use std::io::Write;
 use std::pin::pin;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
@@ -129,7 +128,7 @@ impl Crew<'_> {
 
     /// Loads the schemas of a record.
     async fn prepare(renderer: &mut Renderer, acquired: &AcquiredRecord) -> anyhow::Result<()> {
-        renderer.prepare(&acquired.record).await;
+        renderer.prepare(&acquired.topic, &acquired.record).await;
         match renderer.reading.as_ref().and_then(|reading| reading.trouble.as_ref()) {
             Some(cause) => bail!("cannot load a schema, so the records stay in the queue: {cause}"),
             None => Ok(()),
@@ -143,15 +142,7 @@ impl Crew<'_> {
             Self::prepare(&mut renderer, acquired).await?;
             renderer.write_acquired(&mut bytes, acquired)?;
         }
-        // A slow reader must not block heartbeats and renewals.
-        let pipe = self.pipe.clone();
-        let written = tokio::task::spawn_blocking(move || {
-            let mut out = std::io::stdout().lock();
-            out.write_all(&bytes)?;
-            out.flush()?;
-            pipe.map_or(Ok(()), |pipe| pipe.wait_until_read())
-        });
-        Ok(written.await??)
+        pipe::print(self.pipe.clone(), bytes).await
     }
 
     /// A record that cannot be decoded fails like a command, because another worker may have the right schema.

@@ -122,9 +122,9 @@ pub(super) struct Renderer {
 
 impl Renderer {
     /// Loads the schemas of the record that is written next.
-    pub(super) async fn prepare(&mut self, record: &FetchedRecord) {
+    pub(super) async fn prepare(&mut self, topic: &str, record: &FetchedRecord) {
         if let Some(reading) = &mut self.reading {
-            reading.prepare(record.key.as_deref(), record.value.as_deref(), &record.headers).await;
+            reading.prepare(topic, record.key.as_deref(), record.value.as_deref(), &record.headers).await;
         }
     }
 

@@ -32,7 +32,7 @@ pub(super) fn parse(properties: &Properties) -> anyhow::Result<MirrorConfig> {
 pub(super) fn of_command(connect: &ConnectArgs) -> anyhow::Result<Properties> {
     let security = connect.command_config.as_deref().map(|path| read(path, is_security_key));
     let mut properties = security.transpose()?.unwrap_or_default();
-    properties.0.insert("bootstrap.servers".to_owned(), connect.bootstrap.clone());
+    properties.0.insert("bootstrap.servers".to_owned(), connect.bootstrap()?);
     Ok(properties)
 }
 

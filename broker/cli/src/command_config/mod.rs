@@ -1,4 +1,6 @@
-//! Reads the security settings of `--command-config`, a file with the properties of Kafka's Java client.
+//! Reads `--command-config`, a file with the properties of Kafka's Java client or of librdkafka.
+
+mod librdkafka;
 
 use anyhow::{Context, anyhow, bail};
 use ottla_client::{ClientOptions, ClientTls, Login, Mechanism, Password, TlsSettings};
@@ -14,10 +16,52 @@ use std::sync::{Mutex, PoisonError};
 
 type Properties = BTreeMap<String, String>;
 
+const BOOTSTRAP_SERVERS: &str = "bootstrap.servers";
+const BROKER_LIST: &str = "metadata.broker.list";
+
 /// Returns the default options with the file's settings. Properties that concern other clients are ignored.
 pub(crate) fn load(path: &Path) -> anyhow::Result<ClientOptions> {
     let load = || options(&text_of(path).map_err(anyhow::Error::msg)?);
     load().with_context(|| format!("--command-config {}", path.display()))
+}
+
+pub(crate) fn bootstrap_servers(path: &Path) -> anyhow::Result<Option<String>> {
+    let is_used = |key: &str| [BOOTSTRAP_SERVERS, BROKER_LIST].contains(&key);
+    let resolved = text_of(path).map_err(anyhow::Error::msg).and_then(|text| resolve(&text, is_used));
+    let (mut properties, _) = resolved.with_context(|| format!("--command-config {}", path.display()))?;
+    Ok(properties.remove(BOOTSTRAP_SERVERS))
+}
+
+/// The text of a file with these properties and this address, which works in any directory. Placeholders stay.
+pub(crate) fn portable_copy(path: Option<&Path>, bootstrap: &str) -> anyhow::Result<String> {
+    let mut properties =
+        parse(&path.map(text_of).transpose().map_err(anyhow::Error::msg)?.unwrap_or_default())?;
+    properties.remove(BROKER_LIST);
+    properties.insert(BOOTSTRAP_SERVERS.to_owned(), bootstrap.to_owned());
+    let mut text = String::new();
+    for (key, mut value) in properties {
+        if librdkafka::is_path(&key, &value) && !value.starts_with("${") {
+            value = std::path::absolute(&value)?.display().to_string();
+        }
+        let value = if librdkafka::is_own_key(&key) { value } else { escaped(&value) };
+        let key = escaped(&key).replace(' ', "\\ ").replace('=', "\\=").replace(':', "\\:");
+        text += &format!("{key}={value}\n");
+    }
+    Ok(text)
+}
+
+fn escaped(text: &str) -> String {
+    let text = text.replace('\\', "\\\\").replace('\n', "\\n").replace('\r', "\\r");
+    if text.starts_with(char::is_whitespace) { format!("\\{text}") } else { text }
+}
+
+fn parse(text: &str) -> anyhow::Result<Properties> {
+    let in_java_syntax = |line: &str| match line.split_once('=') {
+        Some((key, _)) if librdkafka::is_own_key(key.trim()) => line.replace('\\', "\\\\"),
+        _ => line.to_owned(),
+    };
+    let text: String = text.split_inclusive(['\n', '\r']).map(in_java_syntax).collect();
+    Ok(parse_properties(&text)?.into_iter().map(|property| (property.key, property.value)).collect())
 }
 
 /// Reads a file of properties. The text of a pipe is kept, because a second read would find no security settings.
@@ -31,15 +75,15 @@ pub(crate) fn text_of(path: &Path) -> Result<String, String> {
     pipes.entry(path.to_owned()).or_insert_with(|| read_properties(path)).clone()
 }
 
-/// Parses a file, and resolves the placeholders in the values of the keys that are used.
+/// Parses a file. The keys that are used get Java's names, and the placeholders in their values are resolved.
 pub(crate) fn resolve(text: &str, is_used: fn(&str) -> bool) -> anyhow::Result<(Properties, Providers)> {
-    let mut properties: Properties =
-        parse_properties(text)?.into_iter().map(|property| (property.key, property.value)).collect();
+    let mut properties = parse(text)?;
     let providers = Providers::new(&properties, &Sources::of_process(None, Vec::new()).variables);
     let providers = providers.map_err(|(key, reason)| anyhow!("{key}: {reason}"))?;
     for (key, value) in properties.iter_mut().filter(|(key, _)| is_used(key)) {
         *value = providers.resolve(value, false).map_err(|reason| anyhow!("{key}: {reason}"))?;
     }
+    librdkafka::translate(&mut properties, is_used)?;
     Ok((properties, providers))
 }
 
@@ -60,7 +104,7 @@ fn options(text: &str) -> anyhow::Result<ClientOptions> {
 fn tls(properties: &Properties, providers: &Providers) -> anyhow::Result<ClientTls> {
     if let Some(key) = properties.keys().find(|key| key.starts_with("ssl.") && broker::lookup(key).is_none())
     {
-        bail!("{key} is not a property of Kafka's Java client; see docs/security/tls.md");
+        bail!("{key} is not supported; see docs/develop/cli.md");
     }
     let settings = TlsSettings::parse(&|key| properties.get(key).cloned())?;
     for warning in JavaOptions::read(providers).client_warnings(settings.has_truststore()) {
@@ -114,11 +158,25 @@ mod tests {
     }
 
     #[test]
+    fn a_login_survives_its_copy_in_either_dialect() {
+        let java = r#"sasl.jaas.config=M required username="alice" password="a\\\\\\"b";"#;
+        let librdkafka = "sasl.username = alice\r\nsasl.password=a\\\"b";
+        for login in [java, librdkafka] {
+            let file = tempfile::NamedTempFile::new().unwrap();
+            let text =
+                format!("\u{feff}security.protocol=sasl_plaintext\r\nsasl.mechanisms=PLAIN\r\n{login}");
+            std::fs::write(&file, text).unwrap();
+            let copy = portable_copy(Some(file.path()), "a:1").unwrap();
+            assert_eq!(options(&copy).unwrap().sasl.unwrap().password.expose(), "a\\\"b", "{copy}");
+        }
+    }
+
+    #[test]
     fn a_file_that_cannot_be_honoured_is_refused() {
         assert!(options("acks=all").unwrap().tls.is_none());
         for (text, reason) in [
             ("security.protocol=TLS", "security.protocol must be"),
-            ("security.protocol=ssl\nssl.ca.location=/ca.crt", "ssl.ca.location is not a property"),
+            ("security.protocol=ssl\nssl.crl.location=/ca.crl", "ssl.crl.location is not supported"),
             ("security.protocol=SSL\nssl.truststore.location=/missing", "cannot read /missing"),
             ("security.protocol=SASL_PLAINTEXT", "sasl.mechanism must be set"),
             ("security.protocol=SASL_PLAINTEXT\nsasl.mechanism=GSSAPI", "(Kerberos) is not supported"),
