@@ -29,7 +29,7 @@ ARGUMENTS = {
     "ottla topic alter": "t --partitions 2",
     "ottla group reset-offsets": "g --all-topics --to-latest",
     "ottla config get": "topic/t",
-    "ottla config set": "topic/t retention.ms=1",
+    "ottla config set": "topic/t retention.ms=1ms",
     "ottla config delete": "topic/t retention.ms",
     "ottla acl add": "--principal User:a --producer --topic t",
     "ottla acl remove": "--principal User:a --all",

@@ -297,7 +297,7 @@ CHANGES = [
     "topic create new",
     "topic alter t --partitions 2",
     "topic delete t",
-    "config set topic/t retention.ms=1",
+    "config set topic/t retention.ms=1ms",
     "group delete g",
     "group reset-offsets g --topic t --to-latest --execute",
     "transaction terminate x",

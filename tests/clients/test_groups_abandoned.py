@@ -130,7 +130,7 @@ def test_the_health_check_names_the_records_that_a_group_has_missed(start_broker
     with broker.wire() as wire:
         assert code(commit(wire, "behind", "t", 4)) == "NONE"
         assert code(commit(wire, "done", "t", 10)) == "NONE"
-        assert ottla(broker, "topic", "alter", "t", "--config", "retention.ms=1")[0] == 0
+        assert ottla(broker, "topic", "alter", "t", "--config", "retention.ms=1ms")[0] == 0
         eventually(lambda: gauges(broker).get('ottla_group_missed_records{group="behind"}') == 6, 60)
         status, text = health(broker)
         assert status == 1 and 'group "behind" has missed records' in text, text

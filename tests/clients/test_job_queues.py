@@ -123,7 +123,7 @@ def test_a_topic_keeps_unfinished_jobs_within_its_limit(queue, client):
             0
         ]["Offset"]
 
-    limits = "segment.ms=1 retention.ms=1 ottla.retention.unfinished.bytes=3500"
+    limits = "segment.ms=1 retention.ms=1ms ottla.retention.unfinished.bytes=3500"
     queue.create().shell(f"ottla config set topic/{queue.name} {limits}")
     for timestamp in range(1000, 1060, 10):
         queue.write([bytes(1000)], timestamps=[timestamp])

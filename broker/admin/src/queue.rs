@@ -21,6 +21,14 @@ pub enum DeleteError {
     Undeclared(ClientError, Box<ClientError>),
 }
 
+impl DeleteError {
+    #[must_use]
+    pub fn into_cause(self) -> ClientError {
+        let (Self::Refused(cause) | Self::Unconfirmed(cause) | Self::Undeclared(cause, _)) = self;
+        cause
+    }
+}
+
 /// Sets the settings of a group that have a value, and deletes the others.
 pub async fn change_settings(
     admin: &Admin,

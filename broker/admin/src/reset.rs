@@ -46,6 +46,24 @@ pub async fn current(admin: &Admin, group: &str, is_share_group: bool) -> Result
     Ok(starts)
 }
 
+/// The partitions of a reset that names no topic: all of each topic in which the group has an offset. A target that
+/// counts from the offset leaves out those without one.
+pub async fn all_partitions(
+    admin: &Admin,
+    current: &Offsets,
+    target: Target,
+) -> Result<Vec<TopicPartition>, ClientError> {
+    let mut all: BTreeSet<_> = current.keys().cloned().collect();
+    let topics: BTreeSet<_> = current.keys().map(|at| at.topic.clone()).collect();
+    if !matches!(target, Target::Current | Target::Shift(_)) && !topics.is_empty() {
+        for (name, described) in admin.describe_topics(&Vec::from_iter(topics)).await? {
+            let topic = described.map_err(|error| ClientError::refused(&name, error))?;
+            all.extend(topic.partitions.iter().map(|partition| TopicPartition::new(&name, partition.index)));
+        }
+    }
+    Ok(Vec::from_iter(all))
+}
+
 /// Resolves each target to an offset, clamped to the partition's available range.
 pub async fn plan(
     admin: &Admin,

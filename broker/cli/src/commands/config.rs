@@ -4,8 +4,9 @@ use super::broker::check;
 use super::group::share::warn_about_dead_letter_topic;
 use crate::args::{ConnectArgs, OutputArgs, key_value};
 use crate::output::{self, Table};
-use anyhow::bail;
+use anyhow::{Context, bail};
 use clap::{Args, Subcommand};
+use ottla_admin::{input, retention};
 use ottla_client::{Admin, AlterOp, ConfigEntry, ConfigResource, ResourceKind};
 use ottla_types::settings::{self, Effect, Setting, UpdateMode};
 use ottla_types::share::DEAD_LETTER_TOPIC;
@@ -16,7 +17,7 @@ Examples:
   ottla config get topic/orders                  show the topic's overrides
   ottla config get topic/orders --all            include inherited and default values
   ottla config get broker/1 log.retention.ms
-  ottla config set topic/orders retention.ms=86400000
+  ottla config set topic/orders retention.ms=3d retention.bytes=2GiB --dry-run
   ottla config set brokers log.retention.ms=86400000     set a cluster-wide default
   ottla config set group/workers share.auto.offset.reset=earliest
   ottla config delete topic/orders retention.ms
@@ -66,7 +67,7 @@ struct SetArgs {
     #[arg(help = RESOURCE, value_name = "RESOURCE", value_parser = resource)]
     resource: ConfigResource,
     /// One or more settings to apply.
-    #[arg(required = true, value_name = "KEY=VALUE", value_parser = key_value)]
+    #[arg(required = true, value_name = "KEY=VALUE", value_parser = setting)]
     settings: Vec<(String, String)>,
     /// Validate the change without applying it.
     #[arg(long)]
@@ -115,6 +116,16 @@ pub(crate) async fn run(args: ConfigArgs) -> anyhow::Result<()> {
         ConfigCommand::Keys(args) => keys(&args),
         ConfigCommand::Check(args) => check::run(*args),
     }
+}
+
+/// Parses `KEY=VALUE`, and shows what it has made of a unit.
+pub(crate) fn setting(text: &str) -> Result<(String, String), String> {
+    let (key, typed) = key_value(text)?;
+    let value = input::setting(&key, &typed)?;
+    if value != typed.trim() && value != typed {
+        output::note!("{key}={} is {value}", typed.trim());
+    }
+    Ok((key, value))
 }
 
 /// Parses a resource name such as `topic/orders`.
@@ -186,6 +197,12 @@ async fn alter(
     admin.alter_configs(resource, &changes, dry_run).await?;
     let verb = if dry_run { "would be changed" } else { "changed" };
     output::line(&format!("{} {verb}", output::count(changes.len(), "setting")))?;
+    if resource.kind == ResourceKind::Topic && dry_run {
+        let expiry = retention::preview(&admin, &resource.name, &changes).await;
+        if let Some(expiry) = expiry.context("cannot count the records beyond the new retention")? {
+            output::line(&expiry.to_string())?;
+        }
+    }
     if resource.kind == ResourceKind::Group
         && !dry_run
         && let Some((_, AlterOp::Set(topic))) = changes.iter().find(|(key, _)| key == DEAD_LETTER_TOPIC)

@@ -4,6 +4,7 @@ use crate::args::{ConnectArgs, OutputArgs, key_value};
 use crate::output::{self, Table, note};
 use anyhow::{Context, bail};
 use clap::{Args, Subcommand};
+use ottla_admin::input;
 use ottla_client::{Admin, ClientQuotas, QuotaChange};
 use ottla_types::quota::{EntityName, QuotaEntity, QuotaKey};
 use serde_json::{Map, Value, json};
@@ -11,7 +12,7 @@ use std::collections::BTreeMap;
 
 const EXAMPLES: &str = "\
 Examples:
-  ottla quota set --user alice producer_byte_rate=1048576 consumer_byte_rate=2097152
+  ottla quota set --user alice producer_byte_rate=1MiB consumer_byte_rate=2MiB
   ottla quota set --default-user request_percentage=50     for each user without such a quota
   ottla quota set --user alice --client-id backfill producer_byte_rate=102400
   ottla quota set --default-ip connection_creation_rate=20
@@ -68,8 +69,8 @@ struct AlterArgs {
 
 #[derive(Debug, Args)]
 struct EntityArgs {
-    /// A user: the name of its principal, without "User:".
-    #[arg(long, value_name = "NAME", conflicts_with = "default_user", help_heading = "Entity")]
+    /// A user.
+    #[arg(long, value_name = "NAME", value_parser = input::user, conflicts_with = "default_user", help_heading = "Entity")]
     user: Option<String>,
     /// Each user that has no quota of its own.
     #[arg(long, help_heading = "Entity")]
@@ -81,7 +82,7 @@ struct EntityArgs {
     #[arg(long, help_heading = "Entity")]
     default_client_id: bool,
     /// An IPv4 or IPv6 address.
-    #[arg(long, value_name = "ADDRESS", conflicts_with = "default_ip", help_heading = "Entity")]
+    #[arg(long, value_name = "ADDRESS", value_parser = input::address, conflicts_with = "default_ip", help_heading = "Entity")]
     ip: Option<std::net::IpAddr>,
     /// Each address that has no quota of its own.
     #[arg(long, help_heading = "Entity")]
@@ -96,7 +97,7 @@ impl EntityArgs {
         QuotaEntity {
             user: part(self.user.as_deref(), self.default_user),
             client_id: part(self.client_id.as_deref(), self.default_client_id),
-            ip: part(self.ip.map(|ip| ip.to_canonical().to_string()).as_deref(), self.default_ip),
+            ip: part(self.ip.map(|ip| ip.to_string()).as_deref(), self.default_ip),
         }
     }
 }
@@ -188,5 +189,6 @@ fn key(name: &str) -> Result<QuotaKey, String> {
 
 fn limit(text: &str) -> Result<(QuotaKey, f64), String> {
     let (name, value) = key_value(text)?;
-    Ok((key(&name)?, value.trim().parse().map_err(|_| "the value must be a number")?))
+    let key = key(&name)?;
+    Ok((key, input::quota(key, &value).map_err(|reason| format!("the value {reason}"))?))
 }

@@ -7,7 +7,7 @@ use futures::future::join_all;
 use kafka_protocol::messages::delete_records_request::{DeleteRecordsPartition, DeleteRecordsTopic};
 use kafka_protocol::messages::{DeleteRecordsRequest, TopicName};
 use ottla_types::ErrorCode;
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeMap;
 use std::time::Duration;
 
 /// The time that a leader may wait for its followers.
@@ -21,50 +21,39 @@ impl Admin {
     pub async fn delete_records(&self, topic: &str, partition: i32, before: i64) -> Result<i64, ClientError> {
         let call = async |is_retry: bool| {
             let (leader, _) = self.leader_of(topic, partition, is_retry).await?;
-            let mut results = send(&leader, topic, &[partition], before).await?;
+            let mut results = send(&leader, topic, &[(partition, before)]).await?;
             results.remove(&partition).ok_or_else(|| missing(&operation(topic, partition)))?
         };
         self.with_leader_retries(call).await
     }
 
-    /// Like [`Admin::delete_records`], with one request to each leader. Each partition has a result.
-    pub async fn delete_records_of(
-        &self,
-        topic: &str,
-        partitions: &[i32],
-        before: i64,
-    ) -> BTreeMap<i32, Result<i64, ClientError>> {
-        let partitions = BTreeSet::from_iter(partitions.iter().copied());
-        let mut by_leader: BTreeMap<i32, Vec<i32>> = BTreeMap::new();
-        for &partition in &partitions {
+    /// Like [`Admin::delete_records`], with an offset and a result for each partition, and one request to each leader.
+    pub async fn delete_records_of(&self, topic: &str, offsets: BTreeMap<i32, i64>) -> LogStarts {
+        let mut by_leader: BTreeMap<i32, Vec<_>> = BTreeMap::new();
+        for (&partition, &before) in &offsets {
             if let Ok(leader) = self.known_leader(topic, partition, false).await {
-                by_leader.entry(leader.broker).or_default().push(partition);
+                by_leader.entry(leader.broker).or_default().push((partition, before));
             }
         }
         let requests = by_leader
             .iter()
-            .map(async |(broker, led)| send(&self.client.broker(*broker).await?, topic, led, before).await);
+            .map(async |(broker, led)| send(&self.client.broker(*broker).await?, topic, led).await);
         let mut results: LogStarts = join_all(requests).await.into_iter().flatten().flatten().collect();
         // The partitions without a final result are retried side by side, which also yields their errors.
         results.retain(|_, result| !result.as_ref().is_err_and(ClientError::is_retriable));
-        let retries = partitions
-            .into_iter()
-            .filter(|partition| !results.contains_key(partition))
-            .map(async |partition| (partition, self.delete_records(topic, partition, before).await));
+        let retries = offsets.into_iter().filter(|(partition, _)| !results.contains_key(partition)).map(
+            async |(partition, before)| (partition, self.delete_records(topic, partition, before).await),
+        );
         let retried = join_all(retries).await;
         results.extend(retried);
         results
     }
 }
 
-async fn send(
-    leader: &Connection,
-    topic: &str,
-    partitions: &[i32],
-    before: i64,
-) -> Result<LogStarts, ClientError> {
-    let requested =
-        |index: &i32| DeleteRecordsPartition::default().with_partition_index(*index).with_offset(before);
+async fn send(leader: &Connection, topic: &str, partitions: &[(i32, i64)]) -> Result<LogStarts, ClientError> {
+    let requested = |&(index, before): &(i32, i64)| {
+        DeleteRecordsPartition::default().with_partition_index(index).with_offset(before)
+    };
     let requested = DeleteRecordsTopic::default()
         .with_name(TopicName(text(topic)))
         .with_partitions(partitions.iter().map(requested).collect());

@@ -5,7 +5,8 @@ use crate::args::ConnectArgs;
 use crate::output;
 use anyhow::bail;
 use clap::Args;
-use ottla_admin::access::Policy;
+use ottla_admin::access::{Policy, Verdict};
+use ottla_admin::input;
 use ottla_types::acl::Operation;
 use ottla_types::security::Principal;
 use std::net::IpAddr;
@@ -13,16 +14,16 @@ use std::net::IpAddr;
 #[derive(Debug, Args)]
 pub(crate) struct CheckArgs {
     /// The principal of the client, such as `User:alice`.
-    #[arg(long)]
+    #[arg(long, value_parser = input::principal)]
     principal: Principal,
     #[command(flatten)]
     resources: ResourceArgs,
     /// Comma-separated operations; by default, all that apply to the resource.
     #[arg(long, value_delimiter = ',')]
     operation: Vec<Operation>,
-    /// The IP address of the client. The default matches only ACLs for all hosts.
-    #[arg(long, default_value = "0.0.0.0", value_name = "IP")]
-    host: IpAddr,
+    /// The IP address of the client. By default, the check covers every address.
+    #[arg(long, value_name = "IP", value_parser = input::address)]
+    host: Option<IpAddr>,
     #[command(flatten)]
     connect: ConnectArgs,
 }
@@ -39,10 +40,9 @@ pub(super) async fn run(args: CheckArgs) -> anyhow::Result<()> {
         let operations =
             if args.operation.is_empty() { resource.resource_type.operations() } else { &args.operation };
         for &operation in operations {
-            let rule = policy.decide(&args.principal, args.host, operation, resource);
-            is_denied |= !rule.allows();
-            let decision = if rule.allows() { "allowed" } else { "denied" };
-            output::line(&format!("{operation} on {resource}: {decision} ({rule})"))?;
+            let verdict = policy.decide(&args.principal, args.host, operation, resource);
+            is_denied |= !matches!(verdict, Verdict::Allowed(_));
+            output::line(&format!("{operation} on {resource}: {} ({verdict})", verdict.name()))?;
         }
     }
     if is_denied && !args.operation.is_empty() {

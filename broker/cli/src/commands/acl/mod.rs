@@ -46,7 +46,7 @@ enum AclCommand {
 #[derive(Debug, Args)]
 struct ListArgs {
     /// List only the ACLs that name this principal.
-    #[arg(long)]
+    #[arg(long, value_parser = ottla_admin::input::principal)]
     principal: Option<Principal>,
     #[command(flatten)]
     resources: ResourceArgs,
@@ -67,6 +67,8 @@ struct AddArgs {
 #[derive(Debug, Args)]
 // Kafka's tools can store a host that is no address.
 #[command(mut_arg("host", |arg| arg.value_parser(clap::value_parser!(String))))]
+// They can also store a principal that `add` would correct.
+#[command(mut_arg("principal", |arg| arg.value_parser(stored_principal)))]
 struct RemoveArgs {
     #[command(flatten)]
     entry: EntryArgs,
@@ -75,6 +77,10 @@ struct RemoveArgs {
     all: bool,
     #[command(flatten)]
     connect: ConnectArgs,
+}
+
+fn stored_principal(text: &str) -> Result<Principal, String> {
+    text.parse().or_else(|_| ottla_admin::input::principal(text))
 }
 
 pub(crate) async fn run(args: AclArgs) -> anyhow::Result<()> {
@@ -116,6 +122,8 @@ async fn list(args: ListArgs) -> anyhow::Result<()> {
 
 async fn add(args: AddArgs) -> anyhow::Result<()> {
     let acls = args.entry.acls().map_err(|error| anyhow!(error))?;
+    let check = |acl: &Acl| ottla_admin::input::check_resource(acl.resource_type, &acl.resource_name);
+    acls.iter().try_for_each(check).map_err(|error| anyhow!(error))?;
     let results = Admin::confirmed(args.connect.connect().await?).await?.create_acls(&acls).await?;
     let mut failed = BTreeSet::new();
     for (acl, result) in acls.iter().zip(results) {

@@ -49,7 +49,7 @@ impl ResourceArgs {
 #[derive(Debug, Args)]
 pub(super) struct EntryArgs {
     /// A principal such as `User:alice`, or `User:*` for everyone. Repeatable.
-    #[arg(long, required = true)]
+    #[arg(long, required = true, value_parser = ottla_admin::input::principal)]
     principal: Vec<Principal>,
     #[command(flatten)]
     resources: ResourceArgs,

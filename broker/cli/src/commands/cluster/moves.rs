@@ -32,7 +32,7 @@ pub(super) struct MoveArgs {
     parallel: u32,
     /// Limit each broker's copying to this many bytes per second. The default is 10 MiB/s.
     /// `ottla cluster plans` changes it while the plan runs.
-    #[arg(long, value_name = "BYTES", value_parser = clap::value_parser!(u64).range(1..))]
+    #[arg(long, value_name = "BYTES", value_parser = ottla_admin::input::rate)]
     throttle: Option<u64>,
     #[command(flatten)]
     pub output: OutputArgs,

@@ -34,7 +34,7 @@ pub(super) struct PlansArgs {
     #[arg(long, value_name = "N", value_parser = clap::value_parser!(u32).range(1..))]
     parallel: Option<u32>,
     /// Change the bytes per second at which each broker copies existing records.
-    #[arg(long, value_name = "BYTES", value_parser = clap::value_parser!(u64).range(1..))]
+    #[arg(long, value_name = "BYTES", value_parser = ottla_admin::input::rate)]
     throttle: Option<u64>,
     #[command(flatten)]
     output: OutputArgs,

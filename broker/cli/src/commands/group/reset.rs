@@ -146,7 +146,8 @@ async fn wanted(
         if current.is_empty() {
             bail!("group {:?} has no offsets; name topics with --topic", args.group);
         }
-        return Ok(current.keys().map(|at| (at.clone(), target)).collect());
+        let all = ottla_admin::reset::all_partitions(admin, current, target).await?;
+        return Ok(all.into_iter().map(|at| (at, target)).collect());
     }
     let mut wanted = Vec::new();
     let names: Vec<String> = args.topics.iter().map(|selection| selection.topic.clone()).collect();

@@ -1,7 +1,7 @@
 //! `ottla topic alter` changes a topic's partitions, replication factor and settings.
 
 use super::assignments;
-use crate::args::{ConnectArgs, key_value};
+use crate::args::ConnectArgs;
 use crate::commands::cluster::moves::change_replication_factor;
 use crate::output;
 use anyhow::{Context, bail};
@@ -33,7 +33,7 @@ pub(crate) struct AlterArgs {
     #[arg(long, value_name = "1,2;2,3", requires = "partitions")]
     assign: Option<String>,
     /// Override a topic setting. Can be repeated.
-    #[arg(short, long = "config", value_name = "KEY=VALUE", value_parser = key_value)]
+    #[arg(short, long = "config", value_name = "KEY=VALUE", value_parser = crate::commands::config::setting)]
     configs: Vec<(String, String)>,
     /// Restore a setting to its default. Can be repeated.
     #[arg(long = "delete-config", value_name = "KEY")]

@@ -1,7 +1,7 @@
 //! `ottla topic create` creates topics and explains common errors.
 
 use super::assignments;
-use crate::args::{ConnectArgs, OutputArgs, key_value};
+use crate::args::{ConnectArgs, OutputArgs};
 use crate::output;
 use anyhow::{Context, bail};
 use clap::Args;
@@ -29,7 +29,7 @@ pub(crate) struct CreateArgs {
     #[arg(short, long, value_parser = clap::value_parser!(i16).range(1..))]
     replication_factor: Option<i16>,
     /// Override a topic setting (see `ottla config keys --topic`). Can be repeated.
-    #[arg(short, long = "config", alias = "set", value_name = "KEY=VALUE", value_parser = key_value)]
+    #[arg(short, long = "config", alias = "set", value_name = "KEY=VALUE", value_parser = crate::commands::config::setting)]
     configs: Vec<(String, String)>,
     /// Broker IDs for each partition, preferred leader first, with partitions separated by semicolons.
     #[arg(long, value_name = "1,2;2,3", conflicts_with_all = ["partitions", "replication_factor"])]

@@ -127,7 +127,8 @@ pub(super) async fn trim(args: TrimArgs) -> anyhow::Result<()> {
         }
     }
     let mut first_error = None;
-    for (partition, result) in admin.delete_records_of(&args.name, &partitions, args.before).await {
+    let offsets = partitions.into_iter().map(|partition| (partition, args.before)).collect();
+    for (partition, result) in admin.delete_records_of(&args.name, offsets).await {
         match result {
             Ok(first) => {
                 output::line(&format!("{}-{partition}: log start offset is now {first}", args.name))?

@@ -10,7 +10,8 @@ use std::io::Write;
 
 #[derive(Debug, Args)]
 pub(super) struct AccessKeyArgs {
-    /// Name of the user, without the prefix `User:`. The user needs no password.
+    /// Name of the user, who needs no password.
+    #[arg(value_parser = ottla_admin::input::user)]
     user: String,
     /// Replace the user's present key, which stops working at once.
     #[arg(long)]
@@ -43,8 +44,5 @@ pub(super) async fn run(args: AccessKeyArgs) -> anyhow::Result<()> {
     )
     .map_err(|error| anyhow!("cannot print the new key: {error}; repeat the command with --replace"))?;
     note!("{} the access key of user {user}", if exists { "replaced" } else { "created" });
-    if user.starts_with("User:") {
-        note!("warning: the prefix is part of the name, so the principal is User:{user}");
-    }
     Ok(())
 }

@@ -12,6 +12,7 @@ use tokio::task::JoinSet;
 #[derive(Debug, Args)]
 pub(super) struct DisconnectArgs {
     /// Name of the user, the subject of a token, or the mapped subject of a certificate; `User:` is optional.
+    #[arg(value_parser = ottla_admin::input::user)]
     user: String,
     #[command(flatten)]
     connect: ConnectArgs,
@@ -19,7 +20,7 @@ pub(super) struct DisconnectArgs {
 
 pub(super) async fn run(args: DisconnectArgs) -> anyhow::Result<()> {
     let admin = Admin::new(args.connect.connect().await?);
-    let principal = Principal::user(args.user.strip_prefix("User:").unwrap_or(&args.user));
+    let principal = Principal::user(&args.user);
     let ask = |broker| {
         let (admin, principal) = (admin.clone(), principal.clone());
         async move { (broker, admin.disconnect(broker, principal.as_str()).await) }

@@ -53,7 +53,8 @@ enum UserCommand {
 
 #[derive(Debug, Args)]
 struct PasswordArgs {
-    /// Name of the user, without the prefix `User:`.
+    /// Name of the user.
+    #[arg(value_parser = ottla_admin::input::user)]
     user: String,
     /// Read the password from this file, or from stdin if it is `-`. By default, one is generated and printed.
     #[arg(long, value_name = "FILE")]
@@ -79,7 +80,7 @@ struct ListArgs {
 #[derive(Debug, Args)]
 struct DeleteArgs {
     /// Names of the users.
-    #[arg(required = true, value_name = "USER")]
+    #[arg(required = true, value_name = "USER", value_parser = ottla_admin::input::user)]
     users: Vec<String>,
     /// Delete only the credential for SCRAM-SHA-256 or SCRAM-SHA-512.
     #[arg(long, value_parser = scram_mechanism)]
@@ -105,9 +106,6 @@ async fn create(args: PasswordArgs) -> anyhow::Result<()> {
     ensure!(!exists, "user {user} already exists; use `ottla user set-password` to change the password");
     store_password(&admin, &args, ScramMechanism::ALL.to_vec()).await?;
     note!("created user {user}");
-    if user.starts_with("User:") {
-        note!("warning: the prefix is part of the name, so the principal is User:{user}");
-    }
     Ok(())
 }
 

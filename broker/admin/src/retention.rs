@@ -1,0 +1,126 @@
+//! Counts the records that new settings of a topic would put beyond its retention.
+
+use crate::text::count;
+use crate::time;
+use ottla_client::activity::Query;
+use ottla_client::{Admin, AlterOp, ClientError, ConfigEntry, ConfigResource, Isolation, OffsetSpec};
+use ottla_types::TopicPartition;
+use std::collections::{BTreeMap, BTreeSet};
+use std::fmt;
+
+const KEYS: [&str; 3] = ["cleanup.policy", "retention.ms", "retention.bytes"];
+
+/// Both counts are of offsets, and so include markers and the gaps of compaction. An old record stays longer if it has
+/// arrived late, shares its segment with newer ones, or is an unfinished job.
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
+pub struct Expiry {
+    pub expired: u64,
+    pub total: u64,
+    /// A size has decided, for which all records of a partition count as equally large.
+    is_estimate: bool,
+}
+
+impl fmt::Display for Expiry {
+    fn fmt(&self, formatter: &mut fmt::Formatter<'_>) -> fmt::Result {
+        let about = if self.is_estimate { "about " } else { "up to " };
+        let total = count(self.total as usize, "record");
+        match self.expired {
+            0 => write!(formatter, "none of the topic's {total} is beyond the new retention"),
+            expired => write!(formatter, "this deletes {about}{expired} of the topic's {total} for good"),
+        }
+    }
+}
+
+fn value_after<'a>(entry: &'a ConfigEntry, changes: &'a [(String, AlterOp)]) -> Option<&'a str> {
+    match changes.iter().find(|(key, _)| *key == entry.key) {
+        Some((_, AlterOp::Set(value))) => Some(value),
+        Some(_) if entry.is_set() => entry.synonyms.get(1)?.value.as_deref(),
+        _ => entry.value.as_deref(),
+    }
+}
+
+/// The factor from a broker's default to milliseconds, if the topic returns to that.
+fn inherited_unit_ms(entry: &ConfigEntry, changes: &[(String, AlterOp)]) -> i64 {
+    let is_deleted = changes.iter().any(|(key, change)| *key == entry.key && *change == AlterOp::Delete);
+    match entry
+        .synonyms
+        .get(1)
+        .filter(|_| is_deleted && entry.is_set())
+        .and_then(|it| it.key.rsplit('.').next())
+    {
+        Some("hours") => 3_600_000,
+        Some("minutes") => 60_000,
+        _ => 1,
+    }
+}
+
+/// Returns `None` if the changes do not concern the retention.
+pub async fn preview(
+    admin: &Admin,
+    topic: &str,
+    changes: &[(String, AlterOp)],
+) -> Result<Option<Expiry>, ClientError> {
+    if !changes.iter().any(|(key, _)| KEYS.contains(&key.as_str())) {
+        return Ok(None);
+    }
+    let entries =
+        admin.describe_configs(&ConfigResource::topic(topic), Some(&KEYS.map(str::to_owned)), true).await?;
+    let unknown = |key| ClientError::Misuse(format!("the broker does not disclose {key}"));
+    let entry = |key| entries.iter().find(|entry| entry.key == key).ok_or_else(|| unknown(key));
+    let value = |key| value_after(entry(key)?, changes).ok_or_else(|| unknown(key));
+    let deletes = value(KEYS[0])?.contains("delete");
+    let limit = |key| {
+        let number = value(key)?.trim().parse::<i64>().map_err(|_| unknown(key))?;
+        Ok::<_, ClientError>(Some(number).filter(|number| deletes && *number >= 0))
+    };
+    let unit_ms = inherited_unit_ms(entry(KEYS[1])?, changes);
+    count_expired(admin, topic, limit(KEYS[1])?.map(|age| age.saturating_mul(unit_ms)), limit(KEYS[2])?)
+        .await
+        .map(Some)
+}
+
+async fn count_expired(
+    admin: &Admin,
+    topic: &str,
+    max_age_ms: Option<i64>,
+    max_bytes: Option<i64>,
+) -> Result<Expiry, ClientError> {
+    let (mut partitions, mut leaders) = (Vec::new(), BTreeSet::new());
+    for (name, described) in admin.describe_topics(&[topic.to_owned()]).await? {
+        for partition in described.map_err(|error| ClientError::refused(&name, error))?.partitions {
+            partitions.push(TopicPartition::new(topic, partition.index));
+            leaders.insert(partition.leader);
+        }
+    }
+    let logs = admin.log_ranges(&partitions, Isolation::ReadUncommitted).await?;
+    let mut first_kept = BTreeMap::new();
+    if let Some(age_ms) = max_age_ms {
+        let since = OffsetSpec::Timestamp(time::now_ms().saturating_sub(age_ms).max(0));
+        first_kept = admin.offsets(&partitions, since, Isolation::ReadUncommitted).await?;
+    }
+    let mut sizes = BTreeMap::new();
+    for leader in leaders.into_iter().filter(|_| max_bytes.is_some()) {
+        let activity = admin.activity(leader, Query::Topics { name: Some(topic.to_owned()) }).await?;
+        sizes.extend(activity.topics.into_iter().flat_map(|topic| topic.partition_bytes));
+    }
+    let mut expiry = Expiry::default();
+    for (at, log) in logs {
+        let records = (log.end - log.start).max(0).unsigned_abs();
+        let too_old = match first_kept.get(&at) {
+            None => 0,
+            Some(-1) => records,
+            Some(offset) => (offset - log.start).max(0).unsigned_abs().min(records),
+        };
+        let mut too_many = 0;
+        if let Some(max_bytes) = max_bytes {
+            let moved = || ClientError::Misuse(format!("{at} has changed its leader; try again"));
+            let bytes = *sizes.get(&at.partition).ok_or_else(moved)?;
+            let surplus = bytes.saturating_sub(max_bytes.unsigned_abs());
+            too_many = (u128::from(records) * u128::from(surplus) / u128::from(bytes.max(1))) as u64;
+        }
+        expiry.is_estimate |= too_many > too_old;
+        expiry.expired += too_old.max(too_many);
+        expiry.total += records;
+    }
+    Ok(expiry)
+}
