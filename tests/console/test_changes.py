@@ -77,9 +77,8 @@ def test_a_topic_is_emptied(page, watch, node, data, name):
     submit_in_vain(page, "Empty", "to confirm", confirmation="yes")
     submit(page, "Empty", confirmation=name)
     assert found(page) == [] and data.end_offset(name, 1) == 2
-    compacted = data.create(f"{name}-compacted", configs={"cleanup.policy": "compact"})
-    page.goto(f"/topics/{compacted}/empty")
-    submit_in_vain(page, "Empty", "Nothing was changed", confirmation=compacted)
+    beyond = {**prepared(Visitor(node), f"/topics/{name}/empty"), "plan": '{"0": 5}', "confirmation": name}
+    assert "Nothing was changed" in Visitor(node).post(f"/topics/{name}/empty", **beyond).body
 
 
 def test_a_reset_that_one_topic_denies_changes_nothing(shop, cluster, name):

@@ -21,7 +21,7 @@ READS = [
     ("/topics/t/search", {"from": "offset", "offset": 0, "cursor": ""}),
     ("/topics/t/search", {"from": "time", "time": "1h"}),
     ("/topics/t/record", RECORD),
-    ("/topics/t/setting", {"preview": "on", "key": "retention.ms", "value": 1}),
+    ("/topics/t/setting", {"preview": "on", "key": "retention.ms", "value": "1ms"}),
     ("/groups/show", {"id": "g", "period": ""}),
     ("/groups/retry", {"id": "g"}),
     ("/groups/jobs", {"id": "g", "state": "dead"}),

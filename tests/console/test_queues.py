@@ -101,7 +101,9 @@ def test_the_problems_of_a_queue_are_named(page, node, topic, letters, declare):
     shows(page, f"Dead letters cannot be written to {letters}")
     shows(page, f"The declared topic {topic}-missing does not exist")
     follow(page, "Delete")
-    shows(page, "A declared queue cannot be deleted")
+    shows(page, "The queue's settings are deleted too")
+    follow(page, "Delete", "button")
+    assert topic not in node.ottla("queue", "list") + node.ottla("config", "get", f"group/{topic}")
 
 
 def test_a_letter_for_removed_jobs_names_their_range(page, node, data, topic, letters, declare):

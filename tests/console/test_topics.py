@@ -61,7 +61,7 @@ def test_a_setting_changes_only_after_its_preview(page, data, topic):
             page.locator("a[href$='key=retention.ms']").click()
         submit(page, "Preview", value=entered)
         shows(page, effect)
-        shows(page, "deleted for good")
+        shows(page, "beyond the new retention")
         assert setting(data, topic, "retention.ms") == before
         submit(page, "Apply")
         assert setting(data, topic, "retention.ms") == (entered or default)

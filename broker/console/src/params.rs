@@ -67,6 +67,16 @@ impl Params {
         self.optional(name)?.ok_or_else(|| Error::invalid(format!("Enter the {}.", name.replace('_', " "))))
     }
 
+    /// Reads a field that is not empty with one of the parsers of [`ottla_admin::input`].
+    pub fn parsed<T>(
+        &self,
+        name: &str,
+        parse: impl Fn(&str) -> std::result::Result<T, String>,
+    ) -> Result<Option<T>> {
+        let refusal = |reason| Error::invalid(format!("The {} {reason}.", name.replace('_', " ")));
+        self.has(name).then(|| parse(self.text(name)).map_err(refusal)).transpose()
+    }
+
     pub fn invalid(&self, name: &str) -> Error {
         Error::invalid(format!(
             "\"{:.80}\" is not valid for the field \"{}\".",
@@ -95,16 +105,9 @@ impl Params {
         })
     }
 
-    /// A time in UTC, or a duration before now.
+    /// A position in a log: a time, or an age.
     pub fn time_ms(&self, name: &str) -> Result<i64> {
-        let text = self.text(name).trim();
-        let ago =
-            |reason| time::parse_duration(text).map(|ms| (time::now_ms() - ms).max(0)).map_err(|_| reason);
-        time::parse_position(text).or_else(ago).map_err(|reason| {
-            let advice = "Enter a time in UTC such as 2026-11-22 20:15, or an age such as 30m or 7d.";
-            let is_date = time::parse_ns(text).is_ok();
-            Error::invalid(if is_date { format!("The time {reason}. {advice}") } else { advice.to_owned() })
-        })
+        time::parse_position(self.text(name)).map_err(|reason| Error::invalid(format!("The time {reason}.")))
     }
 
     /// The URL of `path` with these parameters, of which `changes` replaces some.

@@ -8,7 +8,7 @@ use ottla_schemas::{Access, Encoded, Reading, Registry, Result, Target};
 use std::sync::Arc;
 use std::time::Duration;
 
-/// A form opens without a schema rather than wait longer.
+/// A form leaves the format to its user rather than wait longer.
 const FORM_TIMEOUT: Duration = Duration::from_secs(2);
 
 pub struct Schemas {
@@ -54,21 +54,21 @@ impl Schemas {
         }
     }
 
-    /// Whether the topic is known to have a file or a subject.
-    pub async fn has_default(&self, topic: &str, side: Side) -> bool {
+    /// Whether the topic has a file or a subject.
+    pub async fn has_default(&self, topic: &str, side: Side) -> Result<bool> {
         match (self.file(topic, side), &self.registry) {
-            (Ok(None), None) => false,
+            (Ok(None), None) => Ok(false),
             (Ok(None), Some(registry)) => {
                 let found =
-                    tokio::time::timeout(FORM_TIMEOUT, registry.target(&side.subject(topic), None)).await;
-                matches!(found, Ok(Ok(_)))
+                    tokio::time::timeout(FORM_TIMEOUT, registry.has_subject(&side.subject(topic))).await;
+                found.map_err(|_| "the registry does not answer".to_owned())?
             }
-            _ => true,
+            _ => Ok(true),
         }
     }
 
-    pub fn reading(&self, formats: Formats) -> Reading {
-        Reading::new(formats, self.registry.clone(), self.gateway.memory().console_decoded_bytes())
+    pub fn reading(&self, topic: &str, formats: Formats) -> Reading {
+        Reading::new(topic, formats, self.registry.clone(), self.gateway.memory().console_decoded_bytes())
     }
 
     /// Compiles the topic's schema files, if it has any.
@@ -89,7 +89,7 @@ impl Schemas {
             (Some(file), _) => Target { source: file.read()?, id: None, message: message.or(file.message) },
             (None, Some(registry)) => {
                 let name = name.unwrap_or_else(|| side.subject(topic));
-                registry.target(&name, message).await?
+                registry.target(&name, &side.subject(topic), message).await?
             }
             (None, None) => return Err("no schema registry is set".to_owned()),
         };

@@ -17,9 +17,9 @@ def plan(topic):
 CHANGES = {
     "/new-topic": {"name": "unwanted"},
     "/topics/orders/grow": {"partitions": 7},
-    "/topics/orders/empty": {"confirmation": "orders"},
+    "/topics/orders/empty": {"confirmation": "orders", "plan": '{"0": 1}'},
     "/topics/orders/delete": {"confirmation": "orders"},
-    "/topics/orders/setting": {"key": "retention.ms", "value": 1},
+    "/topics/orders/setting": {"key": "retention.ms", "value": "1ms"},
     "/topics/orders/produce": {"value": "unwanted"},
     "/topics/orders/resend": {"partition": 0, "offset": 3},
     "/groups/reset": {"id": "warehouse-export", "plan": '[["shipments",0,7,0]]'},
@@ -59,4 +59,6 @@ def complete_changes(admin):
     acl, delete = prepared(admin, SCREENS["acl-add"].path), "/topics/orders/delete"
     added = {"/access/acls/add": acl, "/access/acls/remove": acl, delete: prepared(admin, delete)}
     added["/topics/orders/empty"] = added[delete]
+    added["/topics/orders/setting"] = {"seen": prepared(admin, SCREENS["topic-setting"].path)["seen"]}
+    added["/topics/orders/resend"] = prepared(admin, SCREENS["resend"].path)
     return {path: fields | added.get(path, {}) for path, fields in CHANGES.items()}

@@ -123,7 +123,7 @@ pub async fn resend_form(visit: &Visit, topic: &str) -> Result<Page> {
         (form::input("Or send it to another topic, where its key selects the partition", "to", "", topic))
     };
     let body = form::change(
-        &visit.url(&[]),
+        &visit.url(&[("seen", &stored.mark())]),
         fields,
         form::submit("Resend", &record_url(topic, "record", partition, offset)),
     );
@@ -133,6 +133,9 @@ pub async fn resend_form(visit: &Visit, topic: &str) -> Result<Page> {
 pub async fn resend(visit: &Visit, topic: &str) -> Result<Done> {
     let (stored, _) = original(visit, topic).await?;
     refuse_dead_letter(&stored)?;
+    if stored.mark() != visit.params.text("seen") {
+        return Err(Error::conflict("This is not the record that the page showed. Reload the page."));
+    }
     let Stored { partition, key, value, headers, .. } = stored;
     let destination = visit.params.optional("to")?.unwrap_or_else(|| topic.to_owned());
     let partition = (destination == topic).then_some(partition);

@@ -2,6 +2,7 @@
 
 use crate::error::{Error, Result};
 use crate::http::response::{self, Response};
+use crate::params::url;
 use crate::records::reader::Reader;
 use crate::records::scan::Seen;
 use crate::records::view::{self, nullable, prefix, record_url};
@@ -38,6 +39,14 @@ pub struct Stored {
 }
 
 impl Stored {
+    /// Tells this record from another that has taken its offset, as in a topic that was created again.
+    pub fn mark(&self) -> String {
+        let headers = self.headers.iter().flat_map(|(name, value)| [Some(name.as_bytes()), value.as_deref()]);
+        let parts = [self.key.as_deref(), self.value.as_deref()].into_iter().chain(headers);
+        let digests: String = parts.map(super::record_fields::digest).collect();
+        format!("{}-{}", self.time_ms, super::record_fields::digest(Some(digests.as_bytes())))
+    }
+
     /// Returns `None` for null.
     pub fn part<'a>(&'a self, side: Side, reading: &'a Reading) -> Option<Part<'a>> {
         let bytes = match side {
@@ -95,7 +104,9 @@ pub async fn read(visit: &Visit, topic: &str) -> Result<(Stored, Reading)> {
 
 pub async fn page(visit: &Visit, topic: &str) -> Result<Page> {
     let (record, reading) = read(visit, topic).await?;
-    let link = |page| record_url(topic, page, record.partition, record.offset);
+    let formats =
+        url("", &["key_as", "value_as"].map(|name| (name, visit.params.text(name)))).replace('?', "&");
+    let link = |page| record_url(topic, page, record.partition, record.offset) + &formats;
     let chosen = Some(visit.params.text("view")).filter(|view| ["json", "text", "hex"].contains(view));
     let [key, value] = [Side::Key, Side::Value]
         .map(|side| record.part(side, &reading).map(|part| (part.bytes, part.decode())));

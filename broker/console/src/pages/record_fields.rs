@@ -17,11 +17,15 @@ use ottla_schemas::{Encoded, ID_MARK, Reading};
 /// In hex, a longer key would exceed the limit for a field.
 const MAX_KEPT_KEY_BYTES: usize = 16_000;
 const WITH_SCHEMA: &str = "schema";
-const FORMATS: [(&str, &str); 7] = [
+/// Stands until the user chooses a format, where the console cannot tell whether the topic has a schema.
+const UNCHOSEN: &str = "unchosen";
+const FORMATS: [(&str, &str); 9] = [
     ("text", "Text"),
     ("json", "JSON, checked"),
+    ("Short", "Short, 2 bytes"),
     ("Integer", "Integer, 4 bytes"),
     ("Long", "Long, 8 bytes"),
+    ("Float", "Float, 4 bytes"),
     ("Double", "Double, 8 bytes"),
     ("hex", "Hex"),
     ("null", "Null"),
@@ -43,7 +47,7 @@ pub struct Draft {
     kept: Option<String>,
     /// The header that names the schema of that key.
     kept_header: Option<String>,
-    is_too_large: bool,
+    warning: Option<String>,
 }
 
 /// Whether the encoder would name the schema in the place where the record has it.
@@ -62,8 +66,13 @@ impl Draft {
 
     /// For a new record. Text would be unreadable to the consumers of a topic that has a schema.
     pub async fn new(visit: &Visit, topic: &str, side: Side) -> Self {
-        let has_schema = visit.app.schemas.has_default(topic, side).await;
-        Self::plain(if has_schema { WITH_SCHEMA } else { "text" }, String::new())
+        match visit.app.schemas.has_default(topic, side).await {
+            Ok(has_schema) => Self::plain(if has_schema { WITH_SCHEMA } else { "text" }, String::new()),
+            Err(reason) => {
+                let warning = format!("It is unknown whether the {} needs a schema: {reason}.", side.name());
+                Self { format: UNCHOSEN, warning: Some(warning), ..Self::default() }
+            }
+        }
     }
 
     pub fn of(side: Side, stored: &Stored, reading: &Reading) -> Result<Self> {
@@ -77,7 +86,10 @@ impl Draft {
                     Err(Error::invalid("The record is too large to edit here. Resend or download it."))
                 }
                 // An empty text is not JSON, so the form cannot be sent as it is.
-                Side::Value => Ok(Self { format: "json", is_too_large: true, ..Self::default() }),
+                Side::Value => {
+                    let warning = "The value is too large to edit here. Enter another, or choose Null.";
+                    Ok(Self { format: "json", warning: Some(warning.to_owned()), ..Self::default() })
+                }
             };
         }
         let header = stored.headers.iter().rfind(|(name, _)| name == side.schema_header());
@@ -93,10 +105,15 @@ impl Draft {
                 message: origin.message.unwrap_or_default().to_owned(),
                 kept: (side == Side::Key).then(|| hex::format(bytes)),
                 kept_header: header.and_then(|(_, value)| value.as_deref()).map(hex::format),
-                is_too_large: false,
+                warning: None,
             },
             (_, Decoded::Number { digits, type_name }) => Self::plain(type_name, digits),
-            (Some(text), _) if !text.is_empty() => Self::plain("text", text.to_owned()),
+            (Some(text), Decoded::Json { origin: None, .. }) if json::validate(bytes).is_ok() => {
+                Self::plain("json", text.to_owned())
+            }
+            (Some(text), Decoded::Text(_) | Decoded::Json { .. }) if !text.is_empty() => {
+                Self::plain("text", text.to_owned())
+            }
             _ => Self::plain("hex", view::hex(bytes)),
         })
     }
@@ -110,7 +127,8 @@ impl Draft {
         let label = capitalized(name);
         let hint = if side == Side::Key { "Empty for no key" } else { "" };
         let with_schema = visit.app.schemas.are_configured().then_some((WITH_SCHEMA, "JSON, with a schema"));
-        let formats = FORMATS.into_iter().chain(with_schema);
+        let unchosen = (self.format == UNCHOSEN).then_some((UNCHOSEN, "Choose a format"));
+        let formats = unchosen.into_iter().chain(FORMATS).chain(with_schema);
         let input = |title: &str, field: &str, value: &str, hint: &str| {
             let input =
                 form::input(&format!("{title} of the {name}"), &format!("{name}_{field}"), value, hint);
@@ -118,9 +136,7 @@ impl Draft {
         };
         let shown = digest_of_fields(&self.text, &self.schema, &self.message);
         html! {
-            @if self.is_too_large {
-                (notice(Tone::Warning, "The value is too large to edit here. Enter another, or choose Null."))
-            }
+            @if let Some(warning) = &self.warning { (notice(Tone::Warning, warning)) }
             div.encoded {
                 (form::textarea(&label, name, &self.text, hint))
                 (form::select(&format!("{label} format"), &format!("{name}_format"), self.format, formats))
@@ -203,20 +219,34 @@ fn encode_plain(params: &Params, name: &str) -> Result<Option<Bytes>> {
             return Err(Error::invalid(format!("Clear the {name}, or choose another format than Null.")));
         }
         "null" => return Ok(None),
-        "" | "text" if name == "key" && text.is_empty() => return Ok(None),
+        "hex" => hex::parse(text).ok_or_else(|| {
+            Error::invalid(format!("Write the {name} as pairs of hex digits, such as 00 ff."))
+        })?,
+        _ if name == "key" && text.is_empty() => return Ok(None),
+        UNCHOSEN => return Err(Error::invalid(format!("Choose the format of the {name}."))),
         "" | "text" => text.into(),
         "json" => {
             json::validate(text.as_bytes())
                 .map_err(|error| Error::invalid(format!("The {name} is not JSON: {error}.")))?;
             text.into()
         }
+        "Short" => params.required::<i16>(name)?.to_be_bytes().into(),
         "Integer" => params.required::<i32>(name)?.to_be_bytes().into(),
         "Long" => params.required::<i64>(name)?.to_be_bytes().into(),
-        "Double" => params.required::<f64>(name)?.to_be_bytes().into(),
-        "hex" => hex::parse(text).ok_or_else(|| {
-            Error::invalid(format!("Write the {name} as pairs of hex digits, such as 00 ff."))
-        })?,
+        "Float" => in_range(params, name, f32::is_infinite)?.to_be_bytes().into(),
+        "Double" => in_range(params, name, f64::is_infinite)?.to_be_bytes().into(),
         _ => return Err(params.invalid(&format)),
     };
     Ok(Some(bytes.into()))
+}
+
+/// Parsing turns too large a number into infinity.
+fn in_range<T: Copy + std::str::FromStr>(
+    params: &Params,
+    name: &str,
+    is_infinite: fn(T) -> bool,
+) -> Result<T> {
+    let number = params.required(name)?;
+    let has_digits = params.text(name).contains(|character: char| character.is_ascii_digit());
+    if is_infinite(number) && has_digits { Err(params.invalid(name)) } else { Ok(number) }
 }

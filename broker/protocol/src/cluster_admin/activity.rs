@@ -115,6 +115,14 @@ pub struct TopicActivity {
     pub traffic: Option<[u64; 2]>,
     #[serde(skip_serializing_if = "BTreeMap::is_empty")]
     pub partition_bytes: BTreeMap<i32, u64>,
+    /// These three are reported only for a query of one topic.
+    #[serde(skip_serializing_if = "std::ops::Not::not")]
+    pub is_mirrored: bool,
+    #[serde(skip_serializing_if = "std::ops::Not::not")]
+    pub is_read_only: bool,
+    /// Its `cleanup.policy` lacks `delete`.
+    #[serde(skip_serializing_if = "std::ops::Not::not")]
+    pub refuses_deletion: bool,
 }
 
 /// A group that one broker coordinates.
@@ -127,6 +135,9 @@ pub struct GroupActivity {
     pub members: usize,
     /// The unread or unfinished records of each topic that it reads; `None` if unknown.
     pub lags: Vec<(String, Option<u64>)>,
+    /// The topics whose lag leaves out a partition that has records, but no valid offset of the group.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    pub topics_lacking_offsets: Vec<String>,
     /// The group also reads topics that the client may not describe.
     pub has_hidden_topics: bool,
 }

@@ -15,6 +15,14 @@ impl Monitor {
             let traffic = rates.get(&*topic.name).copied();
             let mut found =
                 TopicActivity { name: topic.name.to_string(), traffic, ..TopicActivity::default() };
+            if name.is_some() {
+                let settings = topic.settings.load();
+                (found.is_read_only, found.refuses_deletion) = (settings.is_read_only, !settings.log.delete);
+                let is_copy = |replica: &Arc<Partition>| {
+                    replica.lock_unless_hung().is_some_and(|state| state.mirrored.is_some())
+                };
+                found.is_mirrored = topic.partitions().iter().any(is_copy);
+            }
             for replica in topic.partitions() {
                 if let Some((bytes, offsets)) = size_if_led(&replica) {
                     (found.bytes, found.offsets) =

@@ -10,14 +10,15 @@ use crate::view::{Tone, badge, empty, form, format, managed_badge, name, notice,
 use crate::visit::{Done, Visit};
 use maud::{Markup, html};
 use ottla_access::gateway::Listing;
-use ottla_admin::access::Policy;
+use ottla_admin::access::{Policy, Verdict};
+use ottla_admin::input;
 use ottla_client::activity::ManagedKind;
 use ottla_types::ErrorCode;
 use ottla_types::acl::{
-    Acl, AclFilter, CLUSTER_NAME, Operation, PatternType, Permission, Resource, ResourceType, WILDCARD,
+    Acl, AclFilter, CLUSTER_NAME, HostPattern, Operation, PatternType, Permission, Resource, ResourceType,
+    WILDCARD,
 };
 use ottla_types::security::Principal;
-use std::net::{IpAddr, Ipv4Addr};
 
 pub const LIST: &str = "/access/acls";
 
@@ -51,12 +52,15 @@ fn without_authorizer(visit: &Visit) -> Page {
 }
 
 pub async fn list(visit: &Visit) -> Result<Page> {
-    let Some(acls) = all(visit).await? else { return Ok(without_authorizer(visit)) };
+    let Some(mut acls) = all(visit).await? else { return Ok(without_authorizer(visit)) };
+    let principal = visit.params.text("principal");
+    acls.retain(|acl| principal.is_empty() || acl.principal == principal);
     let list = List::new(visit, &COLUMNS, acls);
     let users = list.rows.iter().map(|acl| format::shortened(user_of(&acl.principal), 300));
     let managed = visit.managed(ManagedKind::User, users.collect()).await?;
     let body = html! {
-        (list.filter("Filter ACLs", html! {}))
+        @if !principal.is_empty() { p { "The ACLs of " b { (name(principal)) } ". " a href=(LIST) { "Show all" } } }
+        (list.filter("Filter ACLs", form::hidden(&visit.params, &["principal"])))
         (list.table(empty(
             "No ACLs yet",
             "Add one to give a user access to a topic or a group.",
@@ -114,25 +118,30 @@ fn subject_fields(params: &Params) -> Markup {
     }
 }
 
-fn subject(params: &Params) -> Result<(Principal, Option<IpAddr>, ResourceType, String)> {
-    let (user, resource_type) = (params.required::<String>("user")?, params.required("type")?);
+fn subject(params: &Params) -> Result<(Principal, ResourceType, String)> {
+    let user = params.parsed("user", input::user)?.ok_or_else(|| Error::invalid("Enter the user."))?;
+    let resource_type = params.required("type")?;
     let resource = if resource_type == ResourceType::Cluster && !params.has("resource") {
         CLUSTER_NAME.to_owned()
     } else {
         params.required("resource")?
     };
-    let host = if params.text("host").trim() == WILDCARD { None } else { params.optional("host")? };
-    Ok((Principal::user(user.strip_prefix("User:").unwrap_or(&user)), host, resource_type, resource))
+    input::check_resource(resource_type, &resource).map_err(|reason| Error::invalid(reason + "."))?;
+    Ok((Principal::user(&user), resource_type, resource))
 }
 
 fn entered(params: &Params) -> Result<Acl> {
-    let ((principal, host, resource_type, resource_name), operation) =
+    let ((principal, resource_type, resource_name), operation) =
         (subject(params)?, params.required("operation")?);
     if operation != Operation::All && !resource_type.operations().contains(&operation) {
         return Err(Error::invalid(format!("{operation} does not apply to the type {resource_type}.")));
     }
     let pattern_type = if params.is_on("prefix") { PatternType::Prefixed } else { PatternType::Literal };
-    let (principal, host) = (principal.to_string(), host.map_or(WILDCARD.to_owned(), |ip| ip.to_string()));
+    let as_host = |text: &str| {
+        text.trim().parse::<HostPattern>().map(|_| text.trim().to_owned()).map_err(|error| error.to_string())
+    };
+    let (principal, host) =
+        (principal.to_string(), params.parsed("host", as_host)?.unwrap_or(WILDCARD.to_owned()));
     let acl = Acl {
         principal,
         resource_type,
@@ -201,20 +210,23 @@ pub async fn check(visit: &Visit) -> Result<Page> {
         return Ok(without_authorizer(visit));
     }
     let decisions = async {
-        let ((principal, host, resource_type, resource), policy) =
-            (subject(&visit.params)?, Policy::read(visit.admin()).await?);
-        let (host, resource) =
-            (host.unwrap_or(Ipv4Addr::UNSPECIFIED.into()), Resource { resource_type, name: &resource });
+        let (principal, resource_type, resource) = subject(&visit.params)?;
+        let is_any = visit.params.text("host").trim() == WILDCARD;
+        let host = if is_any { None } else { visit.params.parsed("host", input::address)? };
+        let (policy, resource) =
+            (Policy::read(visit.admin()).await?, Resource { resource_type, name: &resource });
         Result::Ok(table(
             &["Operation", "Decision", "Reason"],
             html! { @for operation in resource_type.operations() { tr {
-                @let rule = policy.decide(&principal, host, *operation, resource);
+                @let verdict = policy.decide(&principal, host, *operation, resource);
+                @let tone = match verdict {
+                    Verdict::Allowed(_) => Tone::Good,
+                    Verdict::Denied(_) => Tone::Bad,
+                    Verdict::Depends { .. } => Tone::Warning,
+                };
                 td { (operation) }
-                td {
-                    @if rule.allows() { (badge(Tone::Good, "Allowed")) }
-                    @else { (badge(Tone::Bad, "Denied")) }
-                }
-                td { (name(&rule.to_string())) }
+                td { (badge(tone, &format::capitalized(verdict.name()))) }
+                td { (name(&verdict.to_string())) }
             } } },
         ))
     };

@@ -10,6 +10,7 @@ use crate::view::{empty, form, managed_badge, name};
 use crate::visit::{Done, Visit};
 use maud::html;
 use ottla_access::gateway::Listing;
+use ottla_admin::input;
 use ottla_client::QuotaChange;
 use ottla_client::activity::ManagedKind;
 use ottla_types::quota::{EntityName, QuotaEntity, QuotaKey};
@@ -129,23 +130,33 @@ pub async fn set_form(visit: &Visit) -> Result<Page> {
 
 pub async fn set(visit: &Visit) -> Result<Done> {
     let (params, existing) = (&visit.params, selected(&visit.params)?);
-    let part = |name| {
-        params
-            .has(name)
-            .then(|| EntityName::from_nullable(Some(params.text(name).trim()).filter(|it| *it != DEFAULT)))
+    let part = |name, parse: fn(&str) -> std::result::Result<String, String>| {
+        params.parsed(name, |text| match text.trim() {
+            DEFAULT => Ok(EntityName::from_nullable(None)),
+            text => parse(text).map(|name| EntityName::from_nullable(Some(&name))),
+        })
     };
-    let entity = existing.clone().unwrap_or_else(|| QuotaEntity {
-        user: part("user"),
-        client_id: part("client_id"),
-        ip: part("ip"),
-    });
+    let entity = match existing.clone() {
+        Some(entity) => entity,
+        None => QuotaEntity {
+            user: part("user", input::user)?,
+            client_id: part("client_id", |text| Ok(text.to_owned()))?,
+            ip: part("ip", |text| input::address(text).map(|address| address.to_string()))?,
+        },
+    };
     visit.refuse_managed(ManagedKind::User, sole_user(&entity)).await?;
     let present = visit.admin().describe_client_quotas().await?.remove(&entity).unwrap_or_default();
+    if existing.is_none() && !present.is_empty() {
+        return Err(Error::conflict(format!(
+            "There is a quota for {entity} already. Change it in the list."
+        )));
+    }
+    let notice = format!("Saved the quota of {entity}.");
     let mut values = QuotaKey::ALL
         .into_iter()
-        .map(|key| Ok((key, params.optional(key.name())?)))
+        .map(|key| Ok((key, params.parsed(key.name(), |text| input::quota(key, text))?)))
         .collect::<Result<BTreeMap<_, _>>>()?;
-    values.retain(|key, limit| limit.is_some() || existing.is_some() && present.contains_key(key));
+    values.retain(|key, limit| limit.is_some() || present.contains_key(key));
     if values.is_empty() {
         return Err(Error::invalid("Enter at least one limit."));
     }
@@ -153,5 +164,5 @@ pub async fn set(visit: &Visit) -> Result<Done> {
         "the quota was not saved",
         visit.admin().alter_client_quotas(&[QuotaChange { entity, values }], false).await?,
     )?;
-    Ok(Done::new(LIST, "Saved the quota."))
+    Ok(Done::new(LIST, notice))
 }

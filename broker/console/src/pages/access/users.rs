@@ -60,7 +60,7 @@ pub async fn list(visit: &Visit) -> Result<Page> {
             td.number {
                 @if *acls == 0 { span.muted { "None" } }
                 @else {
-                    a href=(url(acls::LIST, &[("q", &format!("User:{user}"))])) { (count(*acls, "ACL")) }
+                    a href=(url(acls::LIST, &[("principal", &format!("User:{user}"))])) { (count(*acls, "ACL")) }
                 }
             }
             td.number { @if !mechanisms.is_empty() && !managed.contains_key(user) {
@@ -110,22 +110,22 @@ pub async fn set_password(visit: &Visit) -> Result<Done> {
     let params = &visit.params;
     params.required::<String>("password")?;
     let (user, mechanisms) = if params.has("id") {
-        existing(visit).await?
+        existing(visit).await.map(|(user, mechanisms)| (user.to_owned(), mechanisms))?
     } else {
         (new_name(visit).await?, ScramMechanism::ALL.to_vec())
     };
-    users::set_password(visit.admin(), user, &Password::new(params.text("password")), &mechanisms, None)
+    users::set_password(visit.admin(), &user, &Password::new(params.text("password")), &mechanisms, None)
         .await?;
     Ok(Done::new(LIST, format!("Stored the password of {user}.")))
 }
 
-async fn new_name(visit: &Visit) -> Result<&str> {
-    let user = visit.params.text("name").trim();
-    if user.is_empty() || user.starts_with("User:") {
-        return Err(Error::invalid("Enter the name, without the prefix User:."));
-    }
-    visit.refuse_managed(ManagedKind::User, user).await?;
-    if mechanisms_of(visit.admin(), user).await?.is_empty() {
+async fn new_name(visit: &Visit) -> Result<String> {
+    let user = visit
+        .params
+        .parsed("name", ottla_admin::input::user)?
+        .ok_or_else(|| Error::invalid("Enter the name."))?;
+    visit.refuse_managed(ManagedKind::User, &user).await?;
+    if mechanisms_of(visit.admin(), &user).await?.is_empty() {
         Ok(user)
     } else {
         Err(Error::conflict("This user exists already."))

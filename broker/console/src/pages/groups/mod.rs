@@ -12,15 +12,20 @@ use crate::params::url;
 use crate::view::format::{count, number};
 use crate::view::layout::Page;
 use crate::view::list::{Column, List};
-use crate::view::{Tone, badge, empty, form, group_link, name, notice, number_cell, table, tabs, topic_link};
+use crate::view::{
+    Tone, amount_cell, badge, empty, form, group_link, name, notice, number_cell, table, tabs, topic_link,
+};
 use crate::visit::{Done, Visit};
 use maud::{Markup, html};
+use ottla_admin::amount::{Amount, Gap};
+use ottla_admin::lag::of_listed;
+use ottla_admin::queue::{DeleteError, change_settings, delete_group};
 use ottla_admin::text;
 use ottla_client::activity::{GroupActivity, Query};
-use ottla_client::{GroupDescription, GroupMember};
-use ottla_types::ErrorCode;
+use ottla_client::{ConfigEntry, ConfigResource, GroupDescription, GroupMember};
 use ottla_types::share::TOPICS;
-use std::collections::BTreeSet;
+use ottla_types::{ErrorCode, OFFSETS_TOPIC};
+use std::collections::{BTreeMap, BTreeSet};
 
 const SHOWN_TOPICS: usize = 3;
 
@@ -30,7 +35,7 @@ pub const COLUMNS: [Column<GroupActivity>; 6] = [
     Column::Text("State", |group| &group.state),
     Column::Plain("Topics"),
     Column::Number("Members", |group| Some(group.members as u64)),
-    Column::Number("Lag", total_lag),
+    Column::Number("Lag", counted_lag),
 ];
 
 /// Some groups that the user may describe.
@@ -38,7 +43,7 @@ pub struct Listed {
     /// By id.
     pub groups: Vec<GroupActivity>,
     /// Includes those that the brokers have left out.
-    pub total: usize,
+    pub total: Amount,
 }
 
 /// The groups whose id, type or state contains `text`. With a `topic`, those that read it, each with only its lag
@@ -69,7 +74,9 @@ pub async fn find(visit: &Visit, topic: Option<&str>, text: &str) -> Result<List
         });
     }
     visit.omissions.borrow_mut().extend(omission(left_out, unmeasured));
-    Ok(Listed { total: groups.len() + left_out, groups })
+    let has_all_coordinators = visit.check_coordinators(OFFSETS_TOPIC, "groups") && visit.missing.is_empty();
+    let gap = (!has_all_coordinators).then_some(Gap::MissingCoordinator);
+    Ok(Listed { total: Amount::of((groups.len() + left_out) as u64, gap), groups })
 }
 
 fn omission(left_out: usize, unmeasured: usize) -> Option<String> {
@@ -85,12 +92,9 @@ fn omission(left_out: usize, unmeasured: usize) -> Option<String> {
     ))
 }
 
-/// `None` if any part is unknown, because a partial sum would look like progress.
-pub fn total_lag(group: &GroupActivity) -> Option<u64> {
-    if group.has_hidden_topics {
-        return None;
-    }
-    group.lags.iter().map(|(_, lag)| *lag).reduce(|sum, lag| Some(sum?.saturating_add(lag?)))?
+/// The value by which groups are sorted.
+pub fn counted_lag(group: &GroupActivity) -> Option<u64> {
+    of_listed(group)?.lower_bound()
 }
 
 fn kind(kind: &str) -> &str {
@@ -127,7 +131,7 @@ pub fn cells(group: &GroupActivity) -> Markup {
             }
             @if group.lags.len() > SHOWN_TOPICS { " and " (group.lags.len() - SHOWN_TOPICS) " more" }
         }
-        (number_cell(Some(group.members))) (number_cell(total_lag(group)))
+        (number_cell(Some(group.members))) (amount_cell(of_listed(group)))
     }
 }
 
@@ -139,7 +143,7 @@ pub fn short_table<'a>(groups: impl Iterator<Item = &'a GroupActivity>) -> Marku
                 tr {
                     td { (group_link(&group.id)) }
                     td { (state(&group.state)) }
-                    (number_cell(total_lag(group)))
+                    (amount_cell(of_listed(group)))
                 }
             }
         },
@@ -242,6 +246,21 @@ fn members_warning(group: &GroupDescription) -> Markup {
     }
 }
 
+/// The buttons of a change that a group with members would refuse.
+fn unless_in_use(group: &GroupDescription, label: &str, back: &str) -> Markup {
+    html! { @if group.members.is_empty() { (form::destroy(label, back)) } @else { a.button href=(back) { "Back" } } }
+}
+
+/// The settings of a declared queue. Any other group has none.
+async fn declaration(visit: &Visit, group: &GroupDescription) -> Result<BTreeMap<String, String>> {
+    let status = if is_queue(group) { visit.admin().queue_status(&group.id).await? } else { None };
+    if status.is_none_or(|status| status.topics.is_empty()) {
+        return Ok(BTreeMap::new());
+    }
+    let entries = visit.admin().describe_configs(&ConfigResource::group(&group.id), None, false).await?;
+    Ok(entries.into_iter().filter(ConfigEntry::is_set).filter_map(|it| Some((it.key, it.value?))).collect())
+}
+
 pub async fn delete_form(visit: &Visit) -> Result<Page> {
     let (group, back) = (describe(visit).await?, page_url(visit, "show"));
     let offsets = ottla_admin::reset::current(visit.admin(), &group.id, is_queue(&group)).await?;
@@ -249,21 +268,31 @@ pub async fn delete_form(visit: &Visit) -> Result<Page> {
         "This deletes the group and its position in {}. Consumers that return will skip or repeat records.",
         count(offsets.len(), "partition")
     );
-    let status = if is_queue(&group) { visit.admin().queue_status(&group.id).await? } else { None };
-    let is_declared = status.is_some_and(|status| !status.topics.is_empty());
-    let advice = format!("A declared queue cannot be deleted. Remove its setting `{TOPICS}` first.");
+    let is_declared = !declaration(visit, &group).await?.is_empty();
     let body = form::change(
         &visit.url(&[]),
         html! {
             (notice(Tone::Bad, &effect)) (members_warning(&group))
-            @if is_declared { (notice(Tone::Warning, &advice)) }
+            @if is_declared {
+                p { "The queue's settings are deleted too. Its topics stay, but no longer keep its unfinished jobs." }
+                p.muted { (delivery::RESTORED) }
+            }
         },
-        form::destroy("Delete", &back),
+        unless_in_use(&group, "Delete", &back),
     );
     Ok(Page::new("Delete the group", body).under(&group.id, &back))
 }
 
 pub async fn delete(visit: &Visit) -> Result<Done> {
-    visit.admin().delete_group(visit.params.text("id")).await?;
+    let group = describe(visit).await?;
+    match declaration(visit, &group).await? {
+        settings if settings.is_empty() => visit.admin().delete_group(&group.id).await?,
+        settings => {
+            let topics = settings.get(TOPICS).map(String::as_str);
+            delete_group(visit.admin(), &group.id, topics).await.map_err(DeleteError::into_cause)?;
+            change_settings(visit.admin(), &group.id, settings.into_keys().map(|key| (key, None)), false)
+                .await?;
+        }
+    }
     Ok(Done::new("/groups", "Deleted the group."))
 }

@@ -1,6 +1,6 @@
 //! Previews a reset of a group's offsets, and applies exactly the offsets that were shown.
 
-use super::{describe, is_queue, members_warning, page_url};
+use super::{describe, is_queue, members_warning, page_url, unless_in_use};
 use crate::error::{Error, Result};
 use crate::view::format::{count, or_dash, timestamp};
 use crate::view::layout::Page;
@@ -8,7 +8,10 @@ use crate::view::{Tone, form, name, notice, number_cell, table};
 use crate::visit::{Done, Visit, describe_topic};
 use maud::{Markup, html};
 use ottla_admin::reset::{self, Offsets, Target};
+use ottla_client::Isolation;
 use ottla_types::TopicPartition;
+use std::collections::BTreeMap;
+use std::ops::Range;
 
 const TARGETS: [(&str, &str); 5] = [
     ("earliest", "The beginning"),
@@ -20,6 +23,13 @@ const TARGETS: [(&str, &str); 5] = [
 
 /// The topic, the partition, and the offsets before and after.
 type Step = (String, i32, Option<i64>, i64);
+
+struct Plan {
+    target: Target,
+    steps: Vec<Step>,
+    /// The records of the partitions without an offset. Where the group would have begun there is its client's choice.
+    uncommitted: BTreeMap<TopicPartition, Range<i64>>,
+}
 
 pub async fn reset_form(visit: &Visit) -> Result<Page> {
     let (group, params, back) = (describe(visit).await?, &visit.params, page_url(visit, "show"));
@@ -38,10 +48,10 @@ pub async fn reset_form(visit: &Visit) -> Result<Page> {
     let body = html! {
         (form::preview(params, &["id"], fields, "Preview"))
         @if params.has("preview") { @match plan(visit, &current).await {
-            Ok((target, steps)) => (form::change(
+            Ok(plan) => (form::change(
                 &page_url(visit, "reset"),
-                effect(target, &steps, is_queue(&group)),
-                form::destroy("Reset offsets", &back),
+                effect(&plan, is_queue(&group)),
+                unless_in_use(&group, "Reset offsets", &back),
             )),
             Err(error) => (notice(Tone::Bad, &error.message)),
         } }
@@ -49,7 +59,7 @@ pub async fn reset_form(visit: &Visit) -> Result<Page> {
     Ok(Page::new("Reset offsets", body).under(&group.id, &back))
 }
 
-async fn plan(visit: &Visit, current: &Offsets) -> Result<(Target, Vec<Step>)> {
+async fn plan(visit: &Visit, current: &Offsets) -> Result<Plan> {
     let params = &visit.params;
     let target = match params.text("to") {
         "earliest" => Target::Earliest,
@@ -66,7 +76,7 @@ async fn plan(visit: &Visit, current: &Offsets) -> Result<(Target, Vec<Step>)> {
             .iter()
             .map(|it| TopicPartition::new(&topic, it.index))
             .collect(),
-        None => current.keys().cloned().collect(),
+        None => reset::all_partitions(visit.admin(), current, target).await?,
     };
     let index = params.optional::<i32>("partition")?;
     let wanted: Vec<_> = partitions
@@ -80,24 +90,35 @@ async fn plan(visit: &Visit, current: &Offsets) -> Result<(Target, Vec<Step>)> {
         ));
     }
     let planned = reset::plan(visit.admin(), wanted, current).await?;
+    let uncommitted: Vec<_> = planned.keys().filter(|at| !current.contains_key(at)).cloned().collect();
+    let uncommitted = visit.admin().log_ranges(&uncommitted, Isolation::ReadUncommitted).await?;
     let steps = planned
         .into_iter()
         .map(|(at, after)| (at.topic.clone(), at.partition, current.get(&at).copied(), after));
-    Ok((target, steps.collect()))
+    Ok(Plan { target, steps: steps.collect(), uncommitted })
 }
 
-fn effect(target: Target, steps: &[Step], is_queue: bool) -> Markup {
+fn effect(Plan { target, steps, uncommitted }: &Plan, is_queue: bool) -> Markup {
+    let parts = steps.iter().filter_map(|(topic, partition, _, after)| {
+        let log = uncommitted.get(&TopicPartition::new(topic, *partition))?;
+        Some([log.end - after, after - log.start].map(|records| i128::from(records.max(0))))
+    });
+    let [ahead, behind] = parts.fold([0, 0], |[a, b], [c, d]| [a + c, b + d]);
     let shift = |(_, _, before, after): &Step| before.map(|before| i128::from(*after) - i128::from(before));
     let [repeated, skipped] =
         [-1, 1].map(|sign| steps.iter().filter_map(shift).map(|it| (it * sign).max(0)).sum::<i128>());
     html! {
         p {
-            @if let Target::Time(time_ms) = target { "The target is " b { (timestamp(time_ms)) " UTC" } ". " }
+            @if let Target::Time(time_ms) = target { "The target is " b { (timestamp(*time_ms)) " UTC" } ". " }
             "The group will read "
             b { (count(repeated, "record")) }
             " again, and skip "
             b { (count(skipped, "record")) }
             "."
+            @if !uncommitted.is_empty() {
+                " In " (count(uncommitted.len(), "partition")) " without an offset, it will also read "
+                b { (count(ahead, "record")) } ", and skip " b { (count(behind, "record")) } "."
+            }
             @if is_queue { " It forgets what it has acknowledged in these partitions." }
         }
         (table(&["Topic", "#Partition", "#Now", "#After", "#Change"], html! {

@@ -1,6 +1,6 @@
 //! Creates, extends, empties and deletes topics.
 
-use super::{Tiers, Topic};
+use super::{INTERNAL, Tiers, Topic};
 use crate::error::{Error, Result, only};
 use crate::pages::groups;
 use crate::params::url;
@@ -10,11 +10,11 @@ use crate::view::{Tone, form, format, notice};
 use crate::visit::{Done, Visit};
 use maud::{Markup, html};
 use ottla_admin::change::{ChangeError, Outcome};
-use ottla_admin::text;
+use ottla_admin::{input, text};
 use ottla_client::activity::{ManagedKind, TopicActivity};
-use ottla_client::{NewTopic, TopicDescription};
-
-const INTERNAL: &str = "The brokers manage this internal topic.";
+use ottla_client::{Isolation, NewTopic, TopicDescription};
+use ottla_types::TopicPartition;
+use std::collections::BTreeMap;
 
 pub async fn create_form(visit: &Visit) -> Result<Page> {
     let fields = html! {
@@ -32,11 +32,15 @@ pub async fn create_form(visit: &Visit) -> Result<Page> {
 pub async fn create(visit: &Visit) -> Result<Done> {
     let (params, name) = (&visit.params, visit.params.required::<String>("name")?);
     visit.refuse_managed(ManagedKind::Topic, &name).await?;
+    let mut configs = params.pairs("settings")?;
+    for (key, value) in &mut configs {
+        *value = input::setting(key, value).map_err(|reason| Error::invalid(reason + "."))?;
+    }
     let topic = NewTopic {
         name: name.clone(),
         partitions: params.optional("partitions")?,
         replication_factor: params.optional("replicas")?,
-        configs: params.pairs("settings")?,
+        configs,
         ..NewTopic::default()
     };
     only(
@@ -96,22 +100,27 @@ fn check_confirmation(visit: &Visit, topic: &TopicDescription) -> Result<()> {
     Ok(())
 }
 
-/// The records of a topic that the operator manages may be changed.
-async fn with_own_records(visit: &Visit, name: &str) -> Result<Topic> {
+async fn to_empty(visit: &Visit, name: &str) -> Result<Topic> {
     let topic = Topic::read(visit, name).await?;
-    if topic.description.is_internal { Err(Error::conflict(INTERNAL)) } else { Ok(topic) }
+    topic.refusal_to_empty().map_or(Ok(topic), |refusal| Err(Error::conflict(refusal)))
 }
 
 pub async fn empty_form(visit: &Visit, name: &str) -> Result<Page> {
-    let Topic { description, activity, tiers, .. } = &with_own_records(visit, name).await?;
+    let Topic { description, mut activity, tiers, .. } = to_empty(visit, name).await?;
+    let partitions: Vec<_> =
+        description.partitions.iter().map(|it| TopicPartition::new(name, it.index)).collect();
+    let logs = visit.admin().log_ranges(&partitions, Isolation::ReadUncommitted).await?;
+    activity.offsets = logs.values().map(|log| (log.end - log.start).max(0).unsigned_abs()).sum();
+    let ends: BTreeMap<_, _> = logs.iter().map(|(at, log)| (at.partition, log.end)).collect();
     let back = format!("/topics/{name}");
     let fields = html! {
-        (loss(visit, description, activity, tiers.as_ref()))
+        (loss(visit, &description, &activity, tiers.as_ref()))
         p {
-            "Records that arrive before you confirm are deleted too, even if no group has read them. The topic \
-             and its settings stay."
+            "The topic and its settings stay, and so do the records that arrive from now on. The deleted bytes \
+             leave the disks within about a minute, except those that share their file with such a record."
         }
         (form::input("Type the topic's name to confirm", "confirmation", "", ""))
+        input type="hidden" name="plan" value=(serde_json::json!(ends));
     };
     let action = url(&visit.path, &[("id", &description.id.to_string())]);
     Ok(Page::new("Empty the topic", form::change(&action, fields, form::destroy("Empty", &back)))
@@ -119,14 +128,13 @@ pub async fn empty_form(visit: &Visit, name: &str) -> Result<Page> {
 }
 
 pub async fn empty(visit: &Visit, name: &str) -> Result<Done> {
-    /// In DeleteRecords, this offset stands for the high watermark.
-    const END: i64 = -1;
-    let topic = with_own_records(visit, name).await?.description;
-    check_confirmation(visit, &topic)?;
-    let partitions: Vec<_> = topic.partitions.iter().map(|partition| partition.index).collect();
-    let results = visit.admin().delete_records_of(name, &partitions, END).await;
+    check_confirmation(visit, &to_empty(visit, name).await?.description)?;
+    let ends = serde_json::from_str::<BTreeMap<i32, i64>>(visit.params.text("plan")).ok();
+    let ends =
+        ends.filter(|ends| ends.values().all(|end| *end >= 0)).ok_or_else(|| visit.params.invalid("plan"))?;
+    let results = visit.admin().delete_records_of(name, ends).await;
     let Some(cause) = results.values().find_map(|result| result.clone().err()) else {
-        return Ok(Done::new(format!("/topics/{name}"), format!("Deleted all records of {name}.")));
+        return Ok(Done::new(format!("/topics/{name}"), format!("Deleted the records of {name}.")));
     };
     let names = |is_done: bool| {
         let chosen = results.iter().filter(|(_, result)| result.is_ok() == is_done);
@@ -144,8 +152,8 @@ pub async fn delete_form(visit: &Visit, name: &str) -> Result<Page> {
         @if let Some([rate @ (1..), _]) = activity.traffic {
             p { "Producers are still writing " (format::rate(rate)) "." }
         }
-        @if readers.total > 0 {
-            p { "It also deletes the offsets of " (count(readers.total, "group")) "." }
+        @if let Some(total) = readers.total.lower_bound().filter(|total| *total > 0) {
+            p { "It also deletes the offsets of " (readers.total.format(|_| count(total, "group"))) "." }
             (groups::short_table(readers.groups.iter().take(10)))
         }
         (form::input("Type the topic's name to confirm", "confirmation", "", ""))

@@ -22,6 +22,8 @@ use ottla_client::activity::{ManagedKind, Query, TopicActivity};
 use std::collections::BTreeMap;
 use tiers::Tiers;
 
+const INTERNAL: &str = "The brokers manage this internal topic.";
+
 const STARTS: [(&str, &str); 5] =
     [("", "Newest"), ("oldest", "Oldest"), ("offset", "Offset"), ("time", "Time"), ("live", "Live")];
 
@@ -50,12 +52,17 @@ async fn activity(visit: &Visit, topic: Option<&str>) -> Result<BTreeMap<String,
         (sum.bytes, sum.offsets) = (sum.bytes + part.bytes, sum.offsets.saturating_add(part.offsets));
         sum.traffic = sum.traffic.into_iter().chain(part.traffic).reduce(|[a, b], [c, d]| [a + c, b + d]);
         sum.partition_bytes.extend(part.partition_bytes);
+        sum.is_mirrored |= part.is_mirrored;
+        sum.is_read_only |= part.is_read_only;
+        sum.refuses_deletion |= part.refuses_deletion;
     }
     Ok(sums)
 }
 
-fn rates(activity: &TopicActivity) -> [String; 2] {
-    activity.traffic.map_or([None, None], |both| both.map(format::rate).map(Some)).map(format::or_dash)
+/// The traffic of only some leaders would pass for that of the topic.
+fn rates(activity: &TopicActivity, is_measured: bool) -> [String; 2] {
+    let traffic = activity.traffic.filter(|_| is_measured);
+    traffic.map_or([None, None], |both| both.map(format::rate).map(Some)).map(format::or_dash)
 }
 
 /// A partition that is moving has more replicas for a while.
@@ -93,8 +100,25 @@ impl Topic {
         self.managed.is_none() && !self.description.is_internal
     }
 
+    fn takes_records(&self) -> bool {
+        !(self.description.is_internal || self.activity.is_mirrored || self.activity.is_read_only)
+    }
+
+    /// The records of a topic that the operator manages may be deleted.
+    fn refusal_to_empty(&self) -> Option<&'static str> {
+        let causes = [
+            (self.description.is_internal, INTERNAL),
+            (self.activity.is_mirrored, "This is a mirror's copy. Empty the topic at its source."),
+            (
+                self.activity.refuses_deletion,
+                "Only a topic with `delete` in its `cleanup.policy` can be emptied.",
+            ),
+        ];
+        causes.into_iter().find_map(|(applies, refusal)| applies.then_some(refusal))
+    }
+
     fn frame(&self, visit: &Visit, body: Markup) -> Page {
-        let TopicDescription { name, partitions, is_internal, .. } = &self.description;
+        let TopicDescription { name, partitions, .. } = &self.description;
         let path = |page: &str| format!("/topics/{name}{page}");
         let pages = [
             ("Records", ""),
@@ -102,7 +126,7 @@ impl Topic {
             ("Partitions", "/partitions"),
             ("Settings", "/settings"),
         ];
-        let [bytes_in, bytes_out] = rates(&self.activity);
+        let [bytes_in, bytes_out] = rates(&self.activity, is_measured(visit, &self.description));
         let body = html! {
             p.summary {
                 span { (count(partitions.len(), "partition")) }
@@ -122,11 +146,9 @@ impl Topic {
             (body)
         };
         let actions = html! {
-            @if !is_internal {
-                (form::link(visit, "Produce", &path("/produce")))
-                (form::link(visit, "Empty", &path("/empty")))
-            }
-            @if self.is_editable() {
+            @if self.takes_records() { (form::link(visit, "Produce", &path("/produce"))) }
+            @if self.refusal_to_empty().is_none() { (form::link(visit, "Empty", &path("/empty"))) }
+            @if self.is_editable() && !self.activity.is_mirrored {
                 (form::link(visit, "Add partitions", &path("/grow")))
                 (form::link(visit, "Delete", &path("/delete")))
             }
@@ -143,6 +165,7 @@ pub async fn records(visit: &Visit, name: &str) -> Result<Page> {
             empty("No new records yet", "While the tail runs, records appear here as they are written.")
         }
         (_, true) => empty("No record matches", "Use `:` instead of `=` to match a part, in any case."),
+        _ if params.has("until") => empty("No records in this period", "Choose another start or end."),
         ("offset" | "time", _) => empty("No records from there on", "Choose an earlier start."),
         _ => empty("No records here", "Send one with Produce, or with any Kafka client."),
     };
@@ -157,6 +180,7 @@ pub async fn records(visit: &Visit, name: &str) -> Result<Page> {
             (form::select("From", "from", params.text("from"), STARTS))
             div data-when="from=offset" { (field("Offset", "offset", "0")) }
             div data-when="from=time" { (field("Time (UTC) or age", "time", "2026-11-22 20:15, or 30m")) }
+            div { (field("Until (UTC) or age", "until", "The end")) }
             div.narrow { (field("Partition", "partition", "All")) }
             (form::select("Keys as", "key_as", params.text("key_as"), FORMATS))
             (form::select("Values as", "value_as", params.text("value_as"), FORMATS))

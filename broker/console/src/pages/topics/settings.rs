@@ -2,14 +2,15 @@
 
 use super::Topic;
 use crate::error::{Error, Result};
+use crate::pages::record_fields::digest;
 use crate::params::url;
-use crate::view::format::{count, or_dash};
+use crate::view::format::{capitalized, or_dash};
 use crate::view::layout::Page;
 use crate::view::list::{Column, List};
 use crate::view::{Tone, badge, form, name, notice};
-use crate::visit::{Done, Visit};
+use crate::visit::{Done, Visit, describe_topic};
 use maud::{Markup, html};
-use ottla_admin::{text, time};
+use ottla_admin::{input, retention};
 use ottla_client::activity::ManagedKind;
 use ottla_client::{AlterOp, ConfigEntry, ConfigResource};
 
@@ -48,16 +49,7 @@ pub fn listing(visit: &Visit, mut entries: Vec<ConfigEntry>, edit_path: Option<&
 
 /// Follows a duration or a size with its readable form.
 fn value(key: &str, value: Option<&str>) -> Markup {
-    const DAY_MS: u64 = 86_400_000;
-    let readable = match (
-        value.and_then(|it| it.parse::<u64>().ok()).filter(|it| (1_000..1 << 60).contains(it)),
-        key.rsplit('.').next(),
-    ) {
-        (Some(ms), Some("ms")) if ms % DAY_MS == 0 => Some(count(ms / DAY_MS, "day")),
-        (Some(ms), Some("ms")) => Some(time::format_duration(ms)),
-        (Some(bytes), Some("bytes")) => Some(text::bytes(bytes)),
-        _ => None,
-    };
+    let readable = value.and_then(|value| input::meaning(key, value));
     html! { (name(&or_dash(value))) @if let Some(readable) = readable { span.muted { " (" (readable) ")" } } }
 }
 
@@ -68,34 +60,54 @@ pub async fn page(visit: &Visit, name: &str) -> Result<Page> {
 }
 
 /// An empty value removes the override.
-async fn alter(visit: &Visit, topic: &str, validate_only: bool) -> Result<()> {
+fn entered(visit: &Visit) -> Result<(String, AlterOp)> {
+    let key: String = visit.params.required("key")?;
+    let value = visit.params.optional::<String>("value")?.map(|value| input::setting(&key, &value));
+    let value = value.transpose().map_err(|reason| Error::invalid(reason + "."))?;
+    Ok((key, value.map_or(AlterOp::Delete, AlterOp::Set)))
+}
+
+/// Also returns a mark that changes with the topic and with the value.
+async fn present(visit: &Visit, topic: &str) -> Result<(ConfigEntry, String)> {
     visit.refuse_managed(ManagedKind::Topic, topic).await?;
-    let change = (
-        visit.params.required("key")?,
-        visit.params.optional("value")?.map_or(AlterOp::Delete, AlterOp::Set),
-    );
-    Ok(visit.admin().alter_configs(&ConfigResource::topic(topic), &[change], validate_only).await?)
+    let (resource, keys) = (ConfigResource::topic(topic), [visit.params.required("key")?]);
+    let entry = visit.admin().describe_configs(&resource, Some(&keys), true).await?.pop();
+    let entry = entry.ok_or_else(|| Error::not_found("Topics have no such setting."))?;
+    let id = describe_topic(visit.admin(), topic).await?.id;
+    let mark = format!("{id}-{}", digest(entry.value.as_deref().map(str::as_bytes)));
+    Ok((entry, mark))
 }
 
 pub async fn change_form(visit: &Visit, topic: &str) -> Result<Page> {
-    visit.refuse_managed(ManagedKind::Topic, topic).await?;
     let (params, back) = (&visit.params, format!("/topics/{topic}/settings"));
-    let entry = visit
-        .admin()
-        .describe_configs(&ConfigResource::topic(topic), Some(&[params.required("key")?]), true)
-        .await?
-        .pop();
-    let entry = entry.ok_or_else(|| Error::not_found("Topics have no such setting."))?;
-    let entered = if params.has("preview") {
+    let (entry, mark) = present(visit, topic).await?;
+    let typed = if params.has("preview") {
         params.text("value").trim()
     } else {
         entry.value.as_deref().unwrap_or_default()
     };
+    let fields = html! {
+        p.muted { (entry.documentation.as_deref().unwrap_or_default()) }
+        (form::input("Value", "value", typed, "Empty for the default"))
+    };
+    let body = html! {
+        (form::preview(params, &["key"], fields, "Preview"))
+        @if params.has("preview") { @match effect(visit, topic, &entry).await {
+            Ok(effect) => (form::change(&visit.url(&[("seen", &mark)]), effect, form::submit("Apply", &back))),
+            Err(error) => (notice(Tone::Bad, &error.message)),
+        } }
+    };
+    Ok(Page::new(&format!("Change {}", entry.key), body).under(topic, &back))
+}
+
+async fn effect(visit: &Visit, topic: &str, entry: &ConfigEntry) -> Result<Markup> {
+    let changes = [entered(visit)?];
+    visit.admin().alter_configs(&ConfigResource::topic(topic), &changes, true).await?;
     let inherited = entry.synonyms.iter().find(|it| it.source != "DYNAMIC_TOPIC_CONFIG");
-    let effect = html! {
+    Ok(html! {
         p {
             code { (entry.key) } " changes from " b { (value(&entry.key, entry.value.as_deref())) } " to "
-            @if !entered.is_empty() { b { (value(&entry.key, Some(entered))) } }
+            @if let (_, AlterOp::Set(new)) = &changes[0] { b { (value(&entry.key, Some(new))) } }
             @else {
                 b { "its default" }
                 @if let Some(it) = inherited {
@@ -104,31 +116,24 @@ pub async fn change_form(visit: &Visit, topic: &str) -> Result<Page> {
             }
             "."
         }
+        @match retention::preview(visit.admin(), topic, &changes).await {
+            Ok(None) => {},
+            Ok(Some(expiry)) => (notice(
+                if expiry.expired > 0 { Tone::Bad } else { Tone::Neutral },
+                &(capitalized(&expiry.to_string()) + "."),
+            )),
+            Err(error) => (notice(
+                Tone::Bad,
+                &format!("How many records this deletes is unknown. {}", Error::from(error).message),
+            )),
+        }
         @if let Some(risk) = risk(&entry.key) { (notice(Tone::Warning, risk)) }
-    };
-    let fields = html! {
-        p.muted { (entry.documentation.as_deref().unwrap_or_default()) }
-        (form::input("Value", "value", entered, "Empty for the default"))
-    };
-    let body = html! {
-        (form::preview(params, &["key"], fields, "Preview"))
-        @if params.has("preview") { @match alter(visit, topic, true).await {
-            Ok(()) => (form::change(&visit.url(&[]), effect, form::submit("Apply", &back))),
-            Err(error) => (notice(Tone::Bad, &error.message)),
-        } }
-    };
-    Ok(Page::new(&format!("Change {}", entry.key), body).under(topic, &back))
+    })
 }
 
 fn risk(key: &str) -> Option<&'static str> {
     Some(match key {
-        "retention.ms" | "retention.bytes" => {
-            "Records beyond the new limit are deleted for good, whether or not they were read."
-        }
-        "cleanup.policy" => {
-            "With `delete`, records beyond the retention are deleted for good. With `compact`, only the \
-             latest of each key stays."
-        }
+        "cleanup.policy" => "With `compact`, only the latest record of each key stays.",
         "min.insync.replicas" => {
             "Producers with `acks=all` fail while fewer replicas are in sync. Keep it below the number of \
              replicas."
@@ -140,6 +145,11 @@ fn risk(key: &str) -> Option<&'static str> {
 }
 
 pub async fn change(visit: &Visit, topic: &str) -> Result<Done> {
-    alter(visit, topic, false).await?;
+    if present(visit, topic).await?.1 != visit.params.text("seen") {
+        return Err(Error::conflict(
+            "The topic or this setting has changed since the preview. Preview again.",
+        ));
+    }
+    visit.admin().alter_configs(&ConfigResource::topic(topic), &[entered(visit)?], false).await?;
     Ok(Done::new(format!("/topics/{topic}/settings"), format!("Changed {}.", visit.params.text("key"))))
 }
