@@ -55,6 +55,11 @@ def _records(bench: Bench) -> None:
     bench.kcat("produce", "-P", "-t", "peer", "-X", "enable.idempotence=true", source="lines")
     bench.ottla("consume", "consume", "text", *whole)
     bench.kcat("consume", "-C", "-t", "text", "-e", "-q")
+    bench.ottla("consume_period", "consume", "text", "--quiet", "--from", "@1h", "--until", "now")
+    bench.ottla("consume_search", "consume", "text", *whole, "--search", "value.paid=false")
+    bench.ottla("consume_group", "consume", "text", *whole[::2], "--group", "own", "--count", str(bench.size))
+    bench.kcat("consume_group", "-G", "peer", "-X", "auto.offset.reset=earliest", "-q", "-c", str(bench.size), "text")
+    bench.expect_lines("consume_period", "consume_group", "consume_group_kcat")
     bench.ottla("consume_decoded", "consume", "text", *whole, "--decode")
     bench.ottla("consume_json", "consume", "text", *whole, "-f", "json")
     bench.kcat("consume_json", "-C", "-t", "text", "-e", "-q", "-J")
@@ -66,6 +71,7 @@ def _records(bench: Bench) -> None:
     bench.expect_lines("consume", "consume_kcat", "consume_decoded", "consume_json", "consume_avro", "consume_protobuf")
     bench.page("search", f"/topics/text/search?q=absent{rng.getrandbits(20)}")
     bench.seconds["search_per_gb"] = bench.seconds["search"] * 1e9 / (folder / "lines").stat().st_size
+    bench.page("search_period", "/topics/text/search?from=time&time=1h&until=now&q=value.id%3C0")
     bench.page("export", "/topics/text/export?format=jsonl")
     bench.prepare("topic", "create", "packed", "--config", "compression.type=zstd")
     bench.ottla("recompress", "produce", "packed", "--quiet", source="lines")
@@ -96,6 +102,10 @@ def _topics(bench: Bench) -> None:
     bench.time("metrics", lambda: urllib.request.urlopen(f"{bench.broker.http}/metrics", timeout=60).read())
     for name, path in (("overview", "/"), ("topics", "/topics"), ("groups", "/groups")):
         bench.page(f"page_{name}", path)
+    make_topic(bench.broker, "wide", bench.size // 5)
+    bench.page("preview_retention", "/topics/wide/setting?preview=on&key=retention.bytes&value=2GiB")
+    bench.page("preview_empty", "/topics/wide/empty")
+    bench.page("preview_reset", f"/groups/reset?preview=on&id={groups[0]}&topic=wide&to=earliest")
     further = bench.names("further")
     bench.ottla("topic_create", "topic", "create", *further, "--partitions", "1")
     bench.ottla("topic_delete", "topic", "delete", *further, "--yes")
@@ -150,6 +160,7 @@ def _users(bench: Bench) -> None:
         bench.time("user_create", lambda: sasl.alter_users(wire, logins))
         eventually(lambda: acls.describe(wire) == set(rules))
     bench.ottla("acl_list", "acl", "list")
+    bench.ottla("acl_check", "acl", "check", "--principal", users[0], "--topic", users[0])
     bench.ottla("user_list", "user", "list")
     context = authority.context()
 

@@ -8,6 +8,7 @@ import subprocess
 import time
 from collections.abc import Callable, Iterator
 from concurrent.futures import ThreadPoolExecutor
+from pathlib import Path
 
 from harness.cluster import Cluster
 from harness.waiting import eventually
@@ -97,23 +98,33 @@ def _measuring(client: subprocess.Popen[str]) -> Iterator[None]:
     print(file=client.stdin, flush=True)
 
 
-def _read_files(topic: str, mb_per_s: float) -> None:
-    """Reads the source's files at a steady rate, and discards the bytes."""
+def _source_blocks(topic: str, mb_per_s: float) -> Iterator[bytes]:
+    """Reads the source's files at a steady rate."""
     due = time.monotonic()
     for path in mirror_source.broker().data_dirs[0].glob(f"{topic}-*/*.log"):
         with path.open("rb", buffering=0) as file:
             while block := file.read(1 << 20):
+                yield block
                 due += len(block) / 1e6 / mb_per_s
                 time.sleep(max(0, due - time.monotonic()))
 
 
-def _beside_plain_read(bootstrap: str, topic: str, mb_per_s: float) -> Numbers:
-    with traffic.started(LOCAL, bootstrap=bootstrap, gated=True, seconds=TIMEOUT_SECONDS) as client:
+def _beside_plain_copy(bootstrap: str, blocks: Iterator[bytes], size_bytes: int, copies: int) -> float:
+    """The p99 of the local producer while the blocks are written to so many files, without a network or a broker."""
+    folder = Path(systems.new_folder("plain"))
+    with contextlib.ExitStack() as stack:
+        files = [stack.enter_context((folder / str(index)).open("wb", buffering=0)) for index in range(copies)]
+        client = stack.enter_context(traffic.started(LOCAL, bootstrap=bootstrap, gated=True, seconds=TIMEOUT_SECONDS))
         systems.next_report(client)
+        release, written = stack.enter_context(systems.reserved_pages(size_bytes * max(copies, 1))), 0
         with _measuring(client):
-            _read_files(topic, mb_per_s)
+            for block in blocks:
+                release(written)
+                written += sum(file.write(block) for file in files)
         _begin, _end, beside = (systems.next_report(client) for _ in range(3))
-    return dict(beside)
+        for file in files:
+            file.truncate(0)
+    return float(beside["ack_p99_ms"])
 
 
 def _beside_local_load(system: str, topic: str, size_bytes: int) -> Numbers:
@@ -128,14 +139,17 @@ def _beside_local_load(system: str, topic: str, size_bytes: int) -> Numbers:
             copy = _measure(copier, topic, size_bytes, copier.start, 3, _measuring(client))
             _begin, _end, beside = (systems.next_report(client) for _ in range(3))
         mirror_source.wait_copied(copier.cluster, topic, PARTITIONS)
-        os.sync()
-        reading = _beside_plain_read(bootstrap, topic, copy["mb_per_s"])
+        plain = []
+        for copies in (0, 3):
+            os.sync()
+            plain.append(_beside_plain_copy(bootstrap, _source_blocks(topic, copy["mb_per_s"]), size_bytes, copies))
     return {
         **prefixed("replicated", copy),
         "alone_p99_ms": alone["ack_p99_ms"],
         "beside_p99_ms": beside["ack_p99_ms"],
-        "read_p99_ms": reading["ack_p99_ms"],
-        "p99_ratio": beside["ack_p99_ms"] / reading["ack_p99_ms"],
+        "read_p99_ms": plain[0],
+        "write_p99_ms": plain[1],
+        "p99_ratio": beside["ack_p99_ms"] / plain[0],
     }
 
 

@@ -392,6 +392,7 @@ MIRRORS = [
     production_target("mirror-copy", "alone_p99_ms", "local ack p99 before the copy", "ms"),
     production_target("mirror-copy", "beside_p99_ms", "local ack p99 during the copy", "ms"),
     production_target("mirror-copy", "read_p99_ms", "local ack p99 beside a plain read at its rate", "ms"),
+    production_target("mirror-copy", "write_p99_ms", "local ack p99 beside a plain write of its replicas", "ms"),
     production_target("mirror-copy", "p99_ratio", "p99 during the copy to that", limit=2),
     production_target("mirror-copy", "replicated_stolen_cores", "steal time meanwhile", "cores"),
     production_target("mirror-steady", "sustained", "acknowledged rate to offered", better="higher"),
@@ -540,7 +541,8 @@ GROWTH_OPERATIONS = (
     "start_after_kill", "classic_join", "acl_add", "acl_list", "user_create", "user_list", "scram_logins",
     "tls_handshakes", "transactions", "transaction_list", "queue_list", "page_queues", "produce_delayed",
     "queue_describe", "queue_jobs", "queue_purge", "backup", "backup_verify", "undelete", "consume_bucket",
-    "mirror_copy", "mirror_verify", "sqs_list", "sqs_find",
+    "mirror_copy", "mirror_verify", "sqs_list", "sqs_find", "consume_period", "consume_search", "consume_group",
+    "search_period", "preview_retention", "preview_empty", "preview_reset", "acl_check",
 )
 GROWTH = [
     *(
