@@ -29,7 +29,7 @@ def test_a_managed_topic_takes_records_but_no_changes(shop, admin, name):
     path = f"/topics/{shop.data.create(name)}"
     changes = {
         f"{path}/grow": {"partitions": 2},
-        f"{path}/setting": {"key": "retention.ms", "value": 1000},
+        f"{path}/setting": prepared(admin, f"{path}/setting?key=retention.ms&value=1d&preview=on"),
         f"{path}/delete": {"confirmation": name, **prepared(admin, f"{path}/delete")},
     }
     declare(shop.cluster, "topic", {name: "shop/events"})

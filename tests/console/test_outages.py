@@ -137,7 +137,7 @@ def test_a_lag_that_leaves_out_partitions_is_marked_in_each_list(node, data, nam
 
 def test_a_graph_draws_no_zero_for_an_unknown_lag(node, data, name):
     def graph(group):
-        return re.search("<figure.*</figure>", Visitor(node).get("/groups/show", id=group).body)[0]
+        return re.search("<figure.*</figure>", Visitor(node).get("/groups/show", id=group).body, re.DOTALL)[0]
 
     empty, unread = data.create(f"{name}-empty"), data.create(f"{name}-unread")
     data.write(unread, [b"x"])

@@ -195,7 +195,7 @@ def test_a_failing_registry(world, fault):
 def test_a_failing_source(world, fault):
     with fault(world.source):
         world.wait_for_mirror("Unreachable")
-        answers = world.check_all(hidden=r"legacy\.|old-datacenter", untrue=r"lag 0|caught up$|is healthy|^healthy")
+        answers = world.check_all(hidden="^/?mirror", untrue=r"lag 0|offsets, caught up|is healthy|^healthy")
     for name in ("/mirrors", MIRROR, "mirror list", "mirror describe"):
         assert "is unknown, because the source has not reported its end" in answers[name].text, name
         assert "<progress" not in answers[name].markup and "badge good" not in answers[name].markup, name

@@ -102,7 +102,8 @@ impl Draft {
         let mut topics =
             subscribed.unwrap_or_else(|| group.offsets.iter().flat_map(|all| all.keys()).collect());
         topics.retain(|name| image.topic_id(name).is_some());
-        let bytes = ROW_BYTES + topics.len() * ROW_TOPIC_BYTES;
+        let of_queue = group.queue_topics(image);
+        let bytes = ROW_BYTES + (topics.len() + of_queue.len()) * ROW_TOPIC_BYTES;
         if self.row_bytes + bytes > self.max_bytes {
             self.left_out += 1;
             return;
@@ -110,13 +111,14 @@ impl Draft {
         self.row_bytes += bytes;
         let room = (self.max_bytes / POSITION_BYTES).saturating_sub(self.positions.len());
         let is_measured = least_positions(image, group) <= room;
-        let mut lags = Vec::new();
+        // A new coordinator has no sample of a queue for some seconds.
+        let mut lags: Vec<_> = of_queue.into_iter().cloned().map(TopicLag::unmeasured).collect();
         if is_measured {
             let start = self.positions.len();
             self.positions.extend(positions(image, group).into_iter().filter(|position| !position.is_left));
             self.measured.push((self.rows.len(), start..self.positions.len()));
         } else {
-            lags = topics.into_iter().map(|topic| TopicLag::unmeasured(topic.clone())).collect();
+            lags.extend(topics.into_iter().cloned().map(TopicLag::unmeasured));
         }
         let GroupSummary { group_type: kind, state, members, .. } = *group;
         let is_paused = kind == GroupType::Share && is_paused(image, group.group_id);
@@ -257,8 +259,9 @@ impl Monitor {
         let polled = self.queues.polled_groups();
         rows.iter_mut().for_each(|row| row.members += usize::from(polled.contains(&row.id)));
         for ((group, topic), partitions) in self.queues.lags() {
-            if let Ok(index) = rows.binary_search_by(|row| row.id.cmp(&group)) {
-                rows[index].lags.push(TopicLag::of(topic, &partitions));
+            let Ok(index) = rows.binary_search_by(|row| row.id.cmp(&group)) else { continue };
+            if let Some(lag) = rows[index].lags.iter_mut().find(|lag| lag.topic == topic) {
+                *lag = TopicLag::of(topic, &partitions);
             }
         }
         rows.sort_by_cached_key(Row::rank);

@@ -3,7 +3,7 @@
 use super::target::abbreviate;
 use crate::args::{ConnectArgs, OutputArgs};
 use crate::output::{self, count};
-use anyhow::ensure;
+use anyhow::{bail, ensure};
 use clap::Args;
 use ottla_admin::mirror::notices;
 use ottla_types::mirror::{HandoverMode, HandoverReport, HandoverRequest, Intent};
@@ -43,10 +43,10 @@ impl DryRunArgs {
         let name = self.name.unwrap_or_default();
         let admin = connect.admin().await?;
         let report = admin.hand_over(&name, &request).await?;
+        let mut status = admin.mirror(&name).await?;
         if format.is_json() {
             output::json(&json!(report))?;
         } else {
-            let mut status = admin.mirror(&name).await?;
             status.topics.retain(|topic| report.handover.topics.contains(&topic.name));
             let mut lines = lines(&report);
             if matches!(report.handover.intent, Intent::Drill | Intent::Failover) {
@@ -57,7 +57,10 @@ impl DryRunArgs {
             lines.iter().chain(&further).try_for_each(|line| output::line(line))?;
         }
         ensure!(report.blockers.is_empty(), "found {}", count(report.blockers.len(), "blocker"));
-        Ok(())
+        match (report.handover.intent, status.source_error) {
+            (Intent::Move | Intent::Switch, Some(error)) => bail!("the check is incomplete: {error}"),
+            _ => Ok(()),
+        }
     }
 }
 

@@ -72,16 +72,18 @@ impl<'a> GroupSummary<'a> {
         Some(topics).filter(|topics| self.members > 0 && !topics.is_empty())
     }
 
+    /// The topics in which a share group has partitions. Other groups have none.
+    #[must_use]
+    pub fn queue_topics<'i>(&self, image: &'i Image) -> Vec<&'i Arc<str>> {
+        let Group::Share(group) = self.group else { return Vec::new() };
+        group.state.initialized.keys().filter_map(|id| Some(&image.topic(*id)?.name)).collect()
+    }
+
     /// Like [`Self::subscription`], but also for a share group, and empty without members.
     #[must_use]
     pub fn topics_in_use(&self, image: &Image) -> BTreeSet<Arc<str>> {
-        match self.group {
-            Group::Share(group) if self.members > 0 => {
-                let topics = group.state.initialized.keys().filter_map(|id| image.topic(*id));
-                topics.map(|topic| topic.name.clone()).collect()
-            }
-            _ => self.subscription().into_iter().flatten().cloned().collect(),
-        }
+        let of_queue = self.queue_topics(image).into_iter().filter(|_| self.members > 0);
+        self.subscription().into_iter().flatten().chain(of_queue).cloned().collect()
     }
 }
 
