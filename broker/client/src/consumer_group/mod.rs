@@ -10,6 +10,7 @@ use crate::admin::{Admin, text};
 use crate::client::{Backoff, Client};
 use crate::connection::Connection;
 use crate::error::{ApiError, ClientError};
+use crate::options::{ClientOptions, DelayListener};
 use assignment::PartitionCounts;
 use kafka_protocol::messages::join_group_request::JoinGroupRequestProtocol;
 use kafka_protocol::messages::leave_group_request::MemberIdentity;
@@ -247,7 +248,12 @@ impl Membership {
         let client = self.admin.client();
         let coordinator = match self.coordinator.take() {
             Some(known) => known,
-            None => client.open(self.admin.connect_to_coordinator(&self.group).await?.address()).await?,
+            None => {
+                // A rebalance takes seconds, which is no delay to report.
+                let options = ClientOptions { on_delay: DelayListener(None), ..client.options().clone() };
+                Connection::open(self.admin.connect_to_coordinator(&self.group).await?.address(), &options)
+                    .await?
+            }
         };
         let done = client.unless_silent(coordinator.address(), request(&coordinator)).await;
         if !done.as_ref().is_err_and(ClientError::is_retriable) {

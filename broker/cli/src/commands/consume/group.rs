@@ -61,6 +61,9 @@ pub(super) async fn run(args: &ConsumeArgs, group: &str, renderer: Renderer) -> 
     let (reader, mut membership) = unless_stopped(&mut signals, open).await??;
     let pipe = Pipe::of_stdout().context("stdout")?.map(Arc::new);
     let mut printer = Printer { reader, renderer, pipe, shared: &shared, quiet: args.quiet };
+    if !args.quiet {
+        note!("joining group {group:?}");
+    }
     let abandoned = async {
         signals.recv().await;
         shared.finish(End::Interrupted);

@@ -7,10 +7,12 @@ use std::io::{self, ErrorKind, Write};
 use std::os::fd::{AsFd, AsRawFd};
 use std::os::unix::fs::FileTypeExt;
 use std::sync::Arc;
-use std::time::Duration;
+use std::time::{Duration, Instant};
 
 /// No event says that a buffer has become empty, so it is polled, with pauses that double.
 const FIRST_PAUSE: Duration = Duration::from_micros(50);
+/// A reader that is waiting takes a record sooner than the shortest sleep ends.
+const BUSY_WAIT: Duration = Duration::from_micros(200);
 const MAX_PAUSE: Duration = Duration::from_millis(20);
 
 #[derive(Debug)]
@@ -40,6 +42,7 @@ impl Pipe {
 
     /// Blocks until the buffer is empty. Fails with `BrokenPipe` if the reader leaves something unread.
     fn wait_until_read(&self) -> io::Result<()> {
+        let began = Instant::now();
         let mut pause = FIRST_PAUSE;
         loop {
             // A reader may take the last byte and exit between these two calls, so their order matters.
@@ -52,8 +55,12 @@ impl Pipe {
             if has_left {
                 return Err(ErrorKind::BrokenPipe.into());
             }
-            std::thread::sleep(pause);
-            pause = (pause * 2).min(MAX_PAUSE);
+            if began.elapsed() < BUSY_WAIT {
+                std::thread::yield_now();
+            } else {
+                std::thread::sleep(pause);
+                pause = (pause * 2).min(MAX_PAUSE);
+            }
         }
     }
 
