@@ -13,6 +13,7 @@ from harness import sqs
 from harness.cluster import Cluster
 from harness.disks import simulate_reboot
 from harness.sqs import Queue, bodies, receive_count
+from harness.tools import run
 from harness.waiting import eventually
 from harness.wire import list_offset
 
@@ -80,6 +81,31 @@ def test_leases_deletions_and_deduplication_outlast_a_leader_and_the_power(clust
     queue[1].hide(released, 0)
     assert [(message["Body"], receive_count(message)) for message in queue[2].drain()] == [("d", 2)]
     assert queue[3].counts() == (0, 0, 0)
+
+
+@pytest.mark.long
+def test_a_redrive_that_a_frozen_broker_interrupts_leaves_each_job_in_one_queue():
+    def with_dead_job(name):
+        dead = Queue.create(api, f"{name}-dead")
+        queue = Queue.create(api, name, RedrivePolicy=dead.policy(1))
+        queue.send("a")
+        queue.hide(queue.take(), 0)
+        dead.wait_counts(1, 0, 0)
+        return queue, dead
+
+    def redrive(pair):
+        run([broker.binary(), "queue", "redrive", pair[0].name, "-b", broker.bootstrap], timeout=180)
+
+    with Cluster(6, make=in_racks, defaults={}) as cluster, ThreadPoolExecutor(24) as pool:
+        broker = cluster.brokers[1]
+        api = sqs.client(broker.sqs, max_pool_connections=24)
+        pairs = list(pool.map(with_dead_job, [f"q{number}" for number in range(24)]))
+        cluster.brokers[6].signal(signal.SIGSTOP)
+        results = pool.map(redrive, pairs)
+        time.sleep(14)
+        cluster.brokers[6].kill()
+        list(results)
+        assert [(queue.counts(), dead.counts()) for queue, dead in pairs] == [((1, 0, 0), (0, 0, 0))] * 24
 
 
 class Traffic:

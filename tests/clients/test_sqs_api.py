@@ -318,8 +318,13 @@ def test_a_cancelled_move_loses_nothing(api, linked, name):
     assert left and sorted(map(int, left + bodies(other.drain()))) == list(range(60))
 
 
-def test_a_dead_job_ends_in_both_protocols_at_once(linked, shell):
+@pytest.mark.parametrize("is_linked_by_cli", [False, True])
+def test_a_dead_job_ends_in_both_protocols_at_once(linked, shell, is_linked_by_cli):
     queue, dead = linked
+    if is_linked_by_cli:
+        queue.set_queue_attributes(Attributes={"RedrivePolicy": ""})
+        shell(f"ottla queue alter {queue.name} --dead-letter-topic {dead.name} --max-deliveries 2")
+        assert json.loads(queue.attributes()["RedrivePolicy"]) == json.loads(dead.policy(2))
     for body in "ab":
         queue.send(body)
         fail_all(queue, 2)

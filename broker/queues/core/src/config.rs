@@ -92,12 +92,15 @@ pub fn declared_topics<'a>(image: &'a Image, group_id: &str) -> impl Iterator<It
     topic_names(list.map_or("", String::as_str))
 }
 
-/// The queue that reads the group's dead-letter topic under an SQS redrive policy.
+/// The queue whose messages are the group's dead jobs: the one that an SQS redrive policy names, or the one that
+/// CreateQueue has made with the dead-letter topic.
 #[must_use]
 pub fn dead_letter_queue<'a>(image: &'a Image, group_id: &str) -> Option<&'a str> {
     let own = image.config(&ConfigResource::group(group_id))?;
-    let (queue, topic) = (own.get(DEAD_LETTER_QUEUE)?.as_str(), own.get(DEAD_LETTER_TOPIC)?.trim());
-    declared_topics(image, queue).any(|name| name == topic).then_some(queue)
+    let topic = own.get(DEAD_LETTER_TOPIC)?.trim();
+    let named = own.get(DEAD_LETTER_QUEUE).map(String::as_str);
+    let mut queues = named.into_iter().chain(creation_of(image, topic).map(|_| topic));
+    queues.find(|queue| declared_topics(image, queue).any(|name| name == topic))
 }
 
 #[must_use]

@@ -19,7 +19,7 @@ use ottla_replication::replicas::Partition;
 use ottla_types::jobs::{JobsPage, Verb};
 use ottla_types::share::{DEAD_LETTER_TOPIC, LetterStarts, redrive_group};
 use ottla_types::{ApiError, ErrorCode, LeaderEpoch, Offset, TopicIdPartition, TopicPartition};
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use std::time::Duration;
 use tokio::sync::{Mutex, OwnedMutexGuard, oneshot};
@@ -45,7 +45,7 @@ pub(super) struct Loaded {
     leader_epoch: LeaderEpoch,
     machine: DeadJobs,
     version: Version,
-    /// A write has no confirmation.
+    /// The machine may be ahead of the stored state.
     is_uncertain: bool,
     log: BatchCache,
     used_ms: u64,
@@ -66,6 +66,11 @@ impl Queues {
     /// Under an SQS redrive policy, the letters are also the jobs of this share-partition. Ending one ends the other.
     fn queue_of_letters(&self, key: &ShareKey) -> Option<ShareKey> {
         Some(ShareKey::of_jobs(dead_letter_queue(&self.broker.metadata.image(), &key.group)?, key.id))
+    }
+
+    async fn finish_in_queue(self: &Arc<Self>, key: &ShareKey, letters: &[Offset]) -> Result<(), ErrorCode> {
+        let Some(queue) = self.queue_of_letters(key).filter(|_| !letters.is_empty()) else { return Ok(()) };
+        self.finish_led(&queue, letters).await.map_err(|error| error.code)
     }
 
     /// Returns `None` for a group without dead letters.
@@ -291,7 +296,14 @@ impl Loaded {
                 .map(|open| queues.call_for_return(self.key_of(open.to), ReturnCall::Transfer(open.clone())));
             for (open, reply) in some.iter().zip(join_all(calls).await) {
                 match reply {
-                    Ok(Reply::IsTaken(true)) => self.machine.end_transfer(open.to, true),
+                    // The transfer stays open, and is thus repeated, until its jobs are in one queue only.
+                    Ok(Reply::IsTaken(true)) => {
+                        let letters = Vec::from_iter(open.jobs.iter().map(|job| job.letter_offset));
+                        match queues.finish_in_queue(&self.key, &letters).await {
+                            Ok(()) => self.machine.end_transfer(open.to, true),
+                            Err(code) => result = Err(code),
+                        }
+                    }
                     Ok(_) => {
                         self.machine.end_transfer(open.to, false);
                         refused.push(open.to);
@@ -346,13 +358,16 @@ impl Loaded {
         let mut letters = found.letters();
         self.machine.apply(&mut scan, found, &vacancies, queues.broker.clock.wall_ms())?;
         if scan.request.is_change() {
+            // The letters that no job leaves end in their queue first. If that alone succeeds, this state follows it.
+            let jobs = self.machine.transfers().iter().flat_map(|open| &open.jobs);
+            let returning = BTreeSet::from_iter(jobs.map(|job| job.letter_offset));
+            letters.retain(|letter| self.machine.is_handled(*letter) && !returning.contains(letter));
+            self.is_uncertain = true;
+            queues.finish_in_queue(&self.key, &letters).await?;
+            self.is_uncertain = false;
             let refused = self.transfer(queues).await?;
             for (at, _) in vacancies.iter().filter(|(_, (id, _))| refused.contains(id)) {
                 scan.page.tally.refuse(at);
-            }
-            if let Some(queue) = queues.queue_of_letters(&self.key) {
-                letters.retain(|letter| self.machine.is_handled(*letter));
-                queues.finish_led(&queue, &letters).await?;
             }
         }
         Ok(scan.page)

@@ -88,6 +88,12 @@ pub fn of_new_queue(name: &str, is_fifo: bool, now_seconds: i64) -> Changes {
     defaults.chain(own).map(|(key, value)| (key, Some(value))).collect()
 }
 
+#[must_use]
+pub fn no_redrive_policy() -> Changes {
+    let limit = Some(UNLIMITED_DELIVERIES.to_string());
+    [(DEAD_LETTER_TOPIC, None), (DEAD_LETTER_QUEUE, None), (DELIVERY_LIMIT, limit)].into()
+}
+
 /// The metadata against which attributes are read and changed.
 #[derive(Debug, Clone, Copy)]
 pub struct Settings<'a> {
@@ -141,8 +147,7 @@ impl Settings<'_> {
 
     fn redrive(self, queue: &str, is_fifo: bool, json: &str) -> Result<Changes> {
         if json.is_empty() {
-            let limit = Some(UNLIMITED_DELIVERIES.to_string());
-            return Ok([(DEAD_LETTER_TOPIC, None), (DEAD_LETTER_QUEUE, None), (DELIVERY_LIMIT, limit)].into());
+            return Ok(no_redrive_policy());
         }
         let invalid = |reason: &str| Error::invalid(REDRIVE, json, reason);
         let policy: RedrivePolicy =

@@ -60,6 +60,8 @@ async fn delete_topic(admin: &Admin, name: &String) -> Result<()> {
     if find_group(admin, name).await?.is_some_and(|group| !group.members.is_empty()) {
         return Err(Code::UnsupportedOperation.because("The queue has Kafka consumers. Stop them first."));
     }
+    // Otherwise the group might report the topic's last jobs to its dead-letter queue as removed unfinished.
+    store(admin, name, attributes::no_redrive_policy(), false).await?;
     match admin.delete_topics(std::slice::from_ref(name)).await.map_err(failure)?.pop() {
         Some((_, Err(error))) if error.code != ErrorCode::UnknownTopicOrPartition => {
             Err(refusal("delete", &error))
