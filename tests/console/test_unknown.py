@@ -35,6 +35,7 @@ PATHS = {
     *(screen.path for screen in SCREENS.values()),
     *(path.replace("/orders", f"/{topic}") for path in routes() for topic in ("lonely", "typed")),
     *(GROUP, QUEUE, MIRROR, RECORD, "/groups/jobs?id=lonely-workers", "/topics/typed/search"),
+    *(f"/topics/{topic}/download?partition=0&offset=0&part=value" for topic in ("lonely", "typed")),
 }
 ABSENCE = re.compile(r"\b[Nn]o (?:open )?(?:groups|queues|topics|mirrors|transactions|offsets|\w+ jobs|users|ACLs)\b")
 MEASURES = {"lag", "on disk", "in", "out", "offsets", "due", "in flight", "delayed", "end", "end offset"}
@@ -207,7 +208,7 @@ def test_a_failing_source(world, fault):
 def test_a_failing_broker(world, fault):
     with fault(world.victim):
         answers = world.check_all(hidden="lonely", untrue=r"is healthy|^healthy")
-    assert "Caught up" not in answers[GROUP].text + answers[QUEUE].text
+    assert not re.search("Caught up|Lag Records 0", answers[GROUP].text + answers[QUEUE].text)
     partial = ["status", "group describe", "queue describe", "queue list", "queue jobs", "cluster dirs"]
     partial += ["topic describe", "group reset-offsets", "transaction describe-producers"]
     assert [name for name in partial if answers[name].status == 0] == []

@@ -152,11 +152,17 @@ pub async fn page(visit: &Visit) -> Result<Page> {
         visit.admin().activity(group.coordinator, query).await.map(|activity| activity.lag)
     };
     let recent = history(Period::TenMinutes).await;
+    let counted = lag.and_then(Amount::lower_bound);
     let graph = match history(period).await {
-        Ok(series) => graph::draw("Lag", period, format::number, &[("Records", series)]),
+        Ok(mut series) => {
+            // The last value stands for the present, although its samples may be from before an outage.
+            if let Some(last) = series.last_mut().filter(|_| counted.is_none()) {
+                *last = None;
+            }
+            graph::draw("Lag", period, format::number, &[("Records", series)])
+        }
         Err(error) => graph::unavailable(error),
     };
-    let counted = lag.and_then(Amount::lower_bound);
     let status = if is_queue { visit.admin().queue_status(&group.id).await? } else { None };
     let catch_up = if status.as_ref().is_some_and(|status| status.is_paused) {
         "Paused".to_owned()
