@@ -109,6 +109,16 @@ def test_a_period_goes_by_the_times_of_the_records(shell, wire, make_topic):
         shell(f"{consume} {option}", status=2)
 
 
+def test_a_command_says_why_records_are_beyond_its_reach(shell, topic, bootstrap):
+    shell(f"ottla produce {topic} a")
+    consume = f"ottla consume {topic} -e 2>&1"
+    assert b"a time needs @" in shell(f"{consume} --from {NEW_YEAR_2024_MS}")
+    assert b"warning" not in shell(f"{consume} --from 1 --committed")
+    with Client(bootstrap) as client:
+        client.producer(topic).write(topic, "open")
+        assert f"transaction hides {topic}-0 from offset 1".encode() in shell(f"{consume} --from 0 --committed")
+
+
 def test_a_search_prints_its_matches_and_fails_for_what_it_cannot_decode(shell, wire, topic):
     values = [b'{"total": 1}', b'{"total": 250, "first name": "Zo\\u00eb"}', b"\0\0\0\0\x07\x08Oslo", b'{"total": 300}']
     assert produce(wire, topic, batch(values))["ErrorCode"] == 0

@@ -41,6 +41,8 @@ def test_a_retention_needs_a_unit_and_names_what_it_deletes(page, node, data, to
     assert retention(data, topic) == str(3 * DAY_MS)
     printed = node.ottla("config", "set", f"topic/{topic}", "retention.ms=-1", "retention.bytes=1B", "--dry-run")
     assert "this deletes about 4 of the topic's 5 records" in printed
+    assert "compaction deletes" in node.ottla("config", "set", f"topic/{topic}", "cleanup.policy=compact", "--dry-run")
+    assert "is not counted" in node.ottla("config", "set", "brokers", "log.retention.ms=1h", "--dry-run")
 
 
 def test_a_setting_that_has_changed_since_its_preview_stays(page, watch, node, data, topic):

@@ -1,7 +1,7 @@
 //! Parses the sizes, settings, principals and addresses that people type. Times are in [`crate::time`].
 
 use crate::{text, time};
-use ottla_types::acl::{ResourceType, WILDCARD};
+use ottla_types::acl::{Acl, ResourceType, WILDCARD};
 use ottla_types::quota::QuotaKey;
 use ottla_types::security::Principal;
 use std::net::IpAddr;
@@ -128,6 +128,28 @@ pub fn check_resource(resource_type: ResourceType, name: &str) -> Result<(), Str
     }
 }
 
+/// Refuses an ACL that would match no client, and so would deny nothing.
+pub fn check_new_acl(acl: &Acl) -> Result<(), String> {
+    check_resource(acl.resource_type, &acl.resource_name)?;
+    check_client(&acl.principal, &acl.host)
+}
+
+fn check_client(principal: &str, host: &str) -> Result<(), String> {
+    match principal.strip_prefix(USER_PREFIX) {
+        None => {
+            Err(format!("{principal:.80} matches nobody, because each client logs in as {USER_PREFIX}NAME"))
+        }
+        // The name of a certificate has commas too.
+        Some(name) if name.contains(',') && !name.contains('=') => {
+            Err(format!("\"{name:.80}\" is not the name of one user; give each its own ACL"))
+        }
+        _ if address(host).is_ok_and(|address| address.is_unspecified()) => {
+            Err(format!("no client has the address {host}; leave it out for all addresses"))
+        }
+        _ => Ok(()),
+    }
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;
@@ -184,6 +206,16 @@ mod tests {
         for text in ["", "User:", "user:alice"] {
             assert!(user(text).is_err() && principal(text).is_err(), "{text}");
         }
+    }
+
+    #[test]
+    fn a_new_acl_matches_some_client() {
+        for (principal, host) in
+            [("User:a,b", "*"), ("Users:a", "*"), ("User:a", "0.0.0.0"), ("User:a", "::")]
+        {
+            assert!(check_client(principal, host).is_err(), "{principal} {host}");
+        }
+        assert_eq!(check_client("User:CN=a,O=b", "0.0.0.0/0"), Ok(()));
     }
 
     #[test]

@@ -50,9 +50,14 @@ pub async fn current(admin: &Admin, group: &str, is_share_group: bool) -> Result
 /// counts from the offset leaves out those without one.
 pub async fn all_partitions(
     admin: &Admin,
+    group: &str,
     current: &Offsets,
     target: Target,
 ) -> Result<Vec<TopicPartition>, ClientError> {
+    if !current.is_empty() && admin.group_progress(group).await?.is_some_and(|it| it.has_hidden_topics) {
+        let reason = "the group has a topic that this user may not describe; name the topics to reset";
+        return Err(ClientError::Misuse(reason.to_owned()));
+    }
     let mut all: BTreeSet<_> = current.keys().cloned().collect();
     let topics: BTreeSet<_> = current.keys().map(|at| at.topic.clone()).collect();
     if !matches!(target, Target::Current | Target::Shift(_)) && !topics.is_empty() {

@@ -18,12 +18,17 @@ pub struct Expiry {
     pub total: u64,
     /// A size has decided, for which all records of a partition count as equally large.
     is_estimate: bool,
+    /// The topic is compacted from now on. What that deletes depends on the keys, and is not counted.
+    pub begins_compaction: bool,
 }
 
 impl fmt::Display for Expiry {
     fn fmt(&self, formatter: &mut fmt::Formatter<'_>) -> fmt::Result {
         let about = if self.is_estimate { "about " } else { "up to " };
         let total = count(self.total as usize, "record");
+        if self.begins_compaction {
+            write!(formatter, "compaction deletes each record whose key has a later one; apart from that, ")?;
+        }
         match self.expired {
             0 => write!(formatter, "none of the topic's {total} is beyond the new retention"),
             expired => write!(formatter, "this deletes {about}{expired} of the topic's {total} for good"),
@@ -74,9 +79,10 @@ pub async fn preview(
         Ok::<_, ClientError>(Some(number).filter(|number| deletes && *number >= 0))
     };
     let unit_ms = inherited_unit_ms(entry(KEYS[1])?, changes);
-    count_expired(admin, topic, limit(KEYS[1])?.map(|age| age.saturating_mul(unit_ms)), limit(KEYS[2])?)
-        .await
-        .map(Some)
+    let max_age_ms = limit(KEYS[1])?.map(|age| age.saturating_mul(unit_ms));
+    let expiry = count_expired(admin, topic, max_age_ms, limit(KEYS[2])?).await?;
+    let was_compacted = entry(KEYS[0])?.value.as_deref().is_some_and(|policy| policy.contains("compact"));
+    Ok(Some(Expiry { begins_compaction: value(KEYS[0])?.contains("compact") && !was_compacted, ..expiry }))
 }
 
 async fn count_expired(

@@ -32,6 +32,10 @@ pub(super) fn parse(text: &str, now: Option<Timestamp>) -> Option<i128> {
     let text = text.to_ascii_lowercase();
     let (day, rest) = split_day(&text);
     let (clock, zone) = rest.split_at(rest.find(['+', '-', 'u', 'g', 'z']).unwrap_or(rest.len()));
+    // `12:00-13:00` is a period. Programs that put an offset there also write the seconds.
+    if zone.starts_with('-') && clock.matches(':').count() == 1 && !clock.ends_with(' ') {
+        return None;
+    }
     let offset = offset(zone)?;
     let date = match day {
         "" | "today" => offset.to_datetime(now?).date(),
@@ -86,7 +90,7 @@ fn offset(text: &str) -> Option<Offset> {
     let named = NAMES_OF_UTC.iter().find_map(|name| text.strip_prefix(name)).map(str::trim_start);
     let digits = match named.unwrap_or(text) {
         "" | "+0000 utc" => return Some(Offset::UTC),
-        // Without the name, `8:00-9` could be a range.
+        // Without the name, `8:00 -9` could be a period.
         short if named.is_some() && short.len() == "+1".len() => short.replace('+', "+0").replace('-', "-0"),
         digits => digits.to_owned(),
     };

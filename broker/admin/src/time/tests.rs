@@ -100,7 +100,8 @@ fn times_are_understood_as_people_write_them() {
 #[test]
 fn a_time_is_not_guessed_from_its_parts() {
     let texts = "; 30; 8; 3d; 8:5; 8.00; 24:01; 25:00; 20:00 PM; 0:00 AM; 8:00-9:00; 8:00-9; 8:00 +1500; 8:00 CET; UTC;
-        2027-01-03 8; 2027-01-03 1200; 27-01-03; 2027-01-03 8:00 Europe/Berlin; now-30; now-1M; now-; nowhere; ago";
+        2027-01-03 8; 2027-01-03 1200; 27-01-03; 2027-01-03 8:00 Europe/Berlin; now-30; now-1M; now-; nowhere; ago;
+        08:00-10:00; 2027-01-03 12:00-13:00";
     for text in texts.split(';') {
         assert!(parse(text).is_err(), "{text}");
     }

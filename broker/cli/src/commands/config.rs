@@ -203,6 +203,13 @@ async fn alter(
             output::line(&expiry.to_string())?;
         }
     }
+    let is_default = |key: &str| key.starts_with("log.retention.") || key == "log.cleanup.policy";
+    if dry_run && changes.iter().any(|(key, _)| is_default(key)) {
+        output::line(
+            "how many records this deletes is not counted; it applies to each topic without its own value, so try \
+             that value with `ottla config set topic/NAME --dry-run`",
+        )?;
+    }
     if resource.kind == ResourceKind::Group
         && !dry_run
         && let Some((_, AlterOp::Set(topic))) = changes.iter().find(|(key, _)| key == DEAD_LETTER_TOPIC)

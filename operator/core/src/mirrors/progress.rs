@@ -15,7 +15,9 @@ pub(super) fn report(status: &mut MirrorStatus, described: &Described) {
         *status.topics.entry(topic.state().to_string()).or_default() += 1;
     }
     let copied = || topics.iter().flat_map(|topic| &topic.partitions).filter(|it| !has_ended(it));
-    status.lag_records = copied().try_fold(0, |sum, it| Some(it.lag()?.saturating_add(sum))).map(signed);
+    let lag = copied().try_fold(0, |sum, it| Some(it.lag()?.saturating_add(sum)));
+    // An unreachable source may have grown since it has reported its ends.
+    status.lag_records = lag.filter(|_| described.source_error.is_none()).map(signed);
     status.lag_seconds =
         copied().try_fold(0, |max, it| Some(it.lag_ms?.max(max))).map(|ms| signed(ms / 1000));
     status.late_records = topics.iter().filter_map(late_records).take(MAX_LISTED).collect();

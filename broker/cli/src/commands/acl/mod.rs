@@ -122,8 +122,7 @@ async fn list(args: ListArgs) -> anyhow::Result<()> {
 
 async fn add(args: AddArgs) -> anyhow::Result<()> {
     let acls = args.entry.acls().map_err(|error| anyhow!(error))?;
-    let check = |acl: &Acl| ottla_admin::input::check_resource(acl.resource_type, &acl.resource_name);
-    acls.iter().try_for_each(check).map_err(|error| anyhow!(error))?;
+    acls.iter().try_for_each(ottla_admin::input::check_new_acl).map_err(|error| anyhow!(error))?;
     let results = Admin::confirmed(args.connect.connect().await?).await?.create_acls(&acls).await?;
     let mut failed = BTreeSet::new();
     for (acl, result) in acls.iter().zip(results) {

@@ -1,7 +1,7 @@
 //! Reads partitions from their start positions, until `--count`, `--until-end` or `--timeout` ends the command.
 
 use super::{ConsumeArgs, StartPosition, TIMED_OUT};
-use crate::output;
+use crate::output::{self, note};
 use crate::progress::Progress;
 use anyhow::{Context, bail, ensure};
 use ottla_admin::text::abbreviate;
@@ -35,6 +35,7 @@ impl<'a> Reader<'a> {
         if args.stops_at_end() || args.timeout.is_some() {
             ends = admin.offsets(&partitions, OffsetSpec::Latest, isolation).await?;
         }
+        warn_about_reach(&admin, args, &partitions, &ends).await?;
         let consumer = Consumer::new(client.clone(), options.clone());
         let progress = Progress::beside_output(args.quiet);
         Ok(Self { args, admin, options, consumer, partitions, ends, printed: 0, progress })
@@ -148,6 +149,34 @@ impl<'a> Reader<'a> {
             self.consumer.finish(&at.topic, at.partition);
         }
     }
+}
+
+/// Explains the causes for which a command could print nothing, although the topic has such records.
+async fn warn_about_reach(
+    admin: &Admin,
+    args: &ConsumeArgs,
+    partitions: &[TopicPartition],
+    ends: &BTreeMap<TopicPartition, i64>,
+) -> anyhow::Result<()> {
+    let offset = if let StartPosition::At(Start::Offset(offset)) = args.start() { offset } else { 0 };
+    let stops_at_transaction = args.committed && args.stops_at_end();
+    if offset == 0 && !stops_at_transaction {
+        return Ok(());
+    }
+    let latest = admin.offsets(partitions, OffsetSpec::Latest, Isolation::ReadUncommitted).await?;
+    if latest.values().all(|end| *end < offset) {
+        note!("warning: no partition has reached offset {offset}; a time needs @ in front");
+    }
+    if stops_at_transaction {
+        // Asking again keeps records that have merely arrived since `ends` from counting as hidden.
+        let stable = admin.offsets(partitions, OffsetSpec::Latest, Isolation::ReadCommitted).await?;
+        let blocked = latest.iter().filter(|(at, end)| stable[at] < **end && stable[at] == ends[at]);
+        let places = Vec::from_iter(blocked.map(|(at, _)| format!("{at} from offset {}", ends[at])));
+        if !places.is_empty() {
+            note!("warning: an open transaction hides {}", abbreviate(&places));
+        }
+    }
+    Ok(())
 }
 
 async fn selected_partitions(admin: &Admin, args: &ConsumeArgs) -> anyhow::Result<Vec<TopicPartition>> {

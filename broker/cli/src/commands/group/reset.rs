@@ -146,7 +146,7 @@ async fn wanted(
         if current.is_empty() {
             bail!("group {:?} has no offsets; name topics with --topic", args.group);
         }
-        let all = ottla_admin::reset::all_partitions(admin, current, target).await?;
+        let all = ottla_admin::reset::all_partitions(admin, &args.group, current, target).await?;
         return Ok(all.into_iter().map(|at| (at, target)).collect());
     }
     let mut wanted = Vec::new();

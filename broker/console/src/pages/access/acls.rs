@@ -151,6 +151,7 @@ fn entered(params: &Params) -> Result<Acl> {
         operation,
         permission: params.required("permission")?,
     };
+    input::check_new_acl(&acl).map_err(|reason| Error::invalid(reason + "."))?;
     acl.validate().map(|()| acl).map_err(Error::invalid)
 }
 

@@ -47,7 +47,7 @@ pub async fn reset_form(visit: &Visit) -> Result<Page> {
     };
     let body = html! {
         (form::preview(params, &["id"], fields, "Preview"))
-        @if params.has("preview") { @match plan(visit, &current).await {
+        @if params.has("preview") { @match plan(visit, &group.id, &current).await {
             Ok(plan) => (form::change(
                 &page_url(visit, "reset"),
                 effect(&plan, is_queue(&group)),
@@ -59,7 +59,7 @@ pub async fn reset_form(visit: &Visit) -> Result<Page> {
     Ok(Page::new("Reset offsets", body).under(&group.id, &back))
 }
 
-async fn plan(visit: &Visit, current: &Offsets) -> Result<Plan> {
+async fn plan(visit: &Visit, group: &str, current: &Offsets) -> Result<Plan> {
     let params = &visit.params;
     let target = match params.text("to") {
         "earliest" => Target::Earliest,
@@ -76,7 +76,7 @@ async fn plan(visit: &Visit, current: &Offsets) -> Result<Plan> {
             .iter()
             .map(|it| TopicPartition::new(&topic, it.index))
             .collect(),
-        None => reset::all_partitions(visit.admin(), current, target).await?,
+        None => reset::all_partitions(visit.admin(), group, current, target).await?,
     };
     let index = params.optional::<i32>("partition")?;
     let wanted: Vec<_> = partitions

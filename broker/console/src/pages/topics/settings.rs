@@ -119,7 +119,7 @@ async fn effect(visit: &Visit, topic: &str, entry: &ConfigEntry) -> Result<Marku
         @match retention::preview(visit.admin(), topic, &changes).await {
             Ok(None) => {},
             Ok(Some(expiry)) => (notice(
-                if expiry.expired > 0 { Tone::Bad } else { Tone::Neutral },
+                if expiry.expired > 0 || expiry.begins_compaction { Tone::Bad } else { Tone::Neutral },
                 &(capitalized(&expiry.to_string()) + "."),
             )),
             Err(error) => (notice(
@@ -133,7 +133,6 @@ async fn effect(visit: &Visit, topic: &str, entry: &ConfigEntry) -> Result<Marku
 
 fn risk(key: &str) -> Option<&'static str> {
     Some(match key {
-        "cleanup.policy" => "With `compact`, only the latest record of each key stays.",
         "min.insync.replicas" => {
             "Producers with `acks=all` fail while fewer replicas are in sync. Keep it below the number of \
              replicas."

@@ -195,8 +195,9 @@ fn an_unknown_lag_is_neither_zero_nor_caught_up() {
     let mut world = World::running();
     let stale = plan(&world.mirror, ClusterState::Unreachable("down")).status;
     assert_eq!((stale.lag_records, conditions::is_true(&stale.conditions, "CaughtUp")), (None, false));
-    *world.partition(1) = Default::default();
     world.described().source_error = Some("timed out".to_owned());
+    assert_eq!(world.plan().status.lag_records, None);
+    *world.partition(1) = Default::default();
     let status = world.rests_at(&["SourceUnreachable", "Behind"]);
     assert_eq!((status.lag_records, status.lag_seconds), (None, None));
 }
