@@ -109,6 +109,15 @@ def test_a_period_goes_by_the_times_of_the_records(shell, wire, make_topic):
         shell(f"{consume} {option}", status=2)
 
 
+def test_a_running_command_reads_new_partitions(shell, topic):
+    shell(f"ottla produce {topic} old")
+    with shell.start(f"exec ottla consume {topic} --from-beginning -n 2 --timeout 1m") as process:
+        assert process.stdout.readline() == b"old\n"
+        shell(f"ottla topic alter {topic} --partitions 2")
+        eventually(lambda: shell(f"ottla produce {topic} --partition 1 new && echo sent || true") == b"sent\n")
+        assert process.stdout.readline() == b"new\n" and process.wait() == 0
+
+
 def test_a_command_says_why_records_are_beyond_its_reach(shell, topic, bootstrap):
     shell(f"ottla produce {topic} a")
     consume = f"ottla consume {topic} -e 2>&1"

@@ -100,6 +100,8 @@ def test_a_hidden_topic_makes_the_lag_of_its_group_unknown_or_a_lower_bound(wire
     commit(admin, "readers", "known", 3)
     _, text = alice("group", "describe", "readers")
     assert "at least 2" in text and "topics that this user may not describe" in text and "secret" not in text, text
+    status, text = alice("group", "reset-offsets", "readers", "--all-topics", "--to-latest")
+    assert status == 1 and "name the topics to reset" in text, text
 
 
 def test_a_hidden_topic_makes_the_lag_of_its_queue_unknown_or_a_lower_bound(wire, admin, alice):

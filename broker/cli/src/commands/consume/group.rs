@@ -63,6 +63,9 @@ pub(super) async fn run(args: &ConsumeArgs, group: &str, renderer: Renderer) -> 
     let mut printer = Printer { reader, renderer, pipe, shared: &shared, quiet: args.quiet };
     if !args.quiet {
         note!("joining group {group:?}");
+        if args.from.is_some() || args.from_beginning {
+            note!("the start applies only where the group has no offset; see `ottla group reset-offsets`");
+        }
     }
     let abandoned = async {
         signals.recv().await;

@@ -7,10 +7,11 @@ use anyhow::{Context, bail, ensure};
 use ottla_admin::text::abbreviate;
 use ottla_client::{Admin, Client, Consumer, ConsumerOptions, Fetched, Isolation, OffsetSpec, Start};
 use ottla_types::TopicPartition;
-use std::collections::BTreeMap;
-use std::time::Duration;
+use std::collections::{BTreeMap, BTreeSet};
+use std::time::{Duration, Instant};
 
-const LONG_WAIT: Duration = Duration::from_hours(1);
+/// A command that follows whole topics looks for new partitions this often.
+const GROWTH_INTERVAL: Duration = Duration::from_secs(5);
 
 pub(super) struct Reader<'a> {
     args: &'a ConsumeArgs,
@@ -23,6 +24,7 @@ pub(super) struct Reader<'a> {
     ends: BTreeMap<TopicPartition, i64>,
     printed: u64,
     progress: Progress,
+    described_at: Instant,
 }
 
 impl<'a> Reader<'a> {
@@ -38,7 +40,17 @@ impl<'a> Reader<'a> {
         warn_about_reach(&admin, args, &partitions, &ends).await?;
         let consumer = Consumer::new(client.clone(), options.clone());
         let progress = Progress::beside_output(args.quiet);
-        Ok(Self { args, admin, options, consumer, partitions, ends, printed: 0, progress })
+        Ok(Self {
+            args,
+            admin,
+            options,
+            consumer,
+            partitions,
+            ends,
+            printed: 0,
+            progress,
+            described_at: Instant::now(),
+        })
     }
 
     /// Drops all partitions, and what was fetched from them.
@@ -70,6 +82,7 @@ impl<'a> Reader<'a> {
 
     /// Returns `None` when the command is done. The caller may print at most [`Self::remaining`] of the records.
     pub(super) async fn next(&mut self) -> anyhow::Result<Option<Fetched>> {
+        let began = Instant::now();
         loop {
             if self.args.stops_at_end() {
                 self.drop_finished();
@@ -77,12 +90,32 @@ impl<'a> Reader<'a> {
             if self.remaining() == 0 || self.args.stops_at_end() && self.consumer.is_idle() {
                 return Ok(None);
             }
-            match self.consumer.poll(self.args.timeout.unwrap_or(LONG_WAIT)).await? {
+            self.assign_new_partitions().await?;
+            let left = self.args.timeout.unwrap_or(Duration::MAX).saturating_sub(began.elapsed());
+            match self.consumer.poll(left.min(GROWTH_INTERVAL)).await? {
                 Some(fetched) => return Ok(Some(self.below_end(fetched))),
-                None if self.args.timeout.is_some() => return self.time_out().map(|()| None),
+                None if left <= GROWTH_INTERVAL => return self.time_out().map(|()| None),
                 None => {}
             }
         }
+    }
+
+    /// A group gets its new partitions through a rebalance.
+    async fn assign_new_partitions(&mut self) -> anyhow::Result<()> {
+        let follows =
+            !self.args.stops_at_end() && self.args.group.is_none() && self.args.partition.is_empty();
+        if !follows || self.described_at.elapsed() < GROWTH_INTERVAL {
+            return Ok(());
+        }
+        // The fetches report a lasting failure, and the next look finds what this one has missed.
+        let all = tokio::time::timeout(GROWTH_INTERVAL, selected_partitions(&self.admin, self.args)).await;
+        self.described_at = Instant::now();
+        let Ok(Ok(mut added)) = all else { return Ok(()) };
+        let known = BTreeSet::from_iter(&self.partitions);
+        added.retain(|at| !known.contains(at));
+        self.consumer.assign_all(&added, Start::Beginning).await?;
+        self.partitions.extend(added);
+        Ok(())
     }
 
     pub(super) fn remaining(&self) -> usize {

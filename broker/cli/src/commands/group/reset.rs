@@ -37,7 +37,7 @@ pub(crate) struct ResetArgs {
     /// A topic, optionally with partitions, as in orders:0,1. Can be repeated.
     #[arg(short, long = "topic", value_name = "TOPIC[:PARTITIONS]", value_parser = selection::selection)]
     topics: Vec<Selection>,
-    /// Reset all partitions for which the group has committed offsets.
+    /// Reset all partitions of the topics in which the group has committed offsets.
     #[arg(long, conflicts_with = "topics")]
     all_topics: bool,
     /// Reset to the earliest available offset.
@@ -92,7 +92,9 @@ pub(super) async fn run(args: ResetArgs) -> anyhow::Result<()> {
     }
     print(&args, &current, &planned)?;
     if !args.execute && !args.export {
-        note!("dry run: nothing was changed; add --execute to apply this plan");
+        note!(
+            "dry run: nothing was changed; add --execute to apply this plan while the group has no members"
+        );
     }
     Ok(())
 }
