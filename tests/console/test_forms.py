@@ -36,11 +36,11 @@ def test_a_retention_needs_a_unit_and_names_what_it_deletes(page, node, data, to
     shows(page, "None of the topic's 5 records")
     submit(page, "Preview", value="3d")
     shows(page, "to 259200000 (3 days)")
-    shows(page, "This deletes up to 3 of the topic's 5 records")
+    shows(page, "This deletes none of the topic's 5 records yet; about 3 will follow later")
     submit(page, "Apply")
     assert retention(data, topic) == str(3 * DAY_MS)
     printed = node.ottla("config", "set", f"topic/{topic}", "retention.ms=-1", "retention.bytes=1B", "--dry-run")
-    assert "this deletes about 4 of the topic's 5 records" in printed
+    assert "none of the topic's 5 records yet; about 4 will follow" in printed
     assert "compaction deletes" in node.ottla("config", "set", f"topic/{topic}", "cleanup.policy=compact", "--dry-run")
     assert "is not counted" in node.ottla("config", "set", "brokers", "log.retention.ms=1h", "--dry-run")
 

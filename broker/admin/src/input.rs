@@ -1,7 +1,7 @@
 //! Parses the sizes, settings, principals and addresses that people type. Times are in [`crate::time`].
 
 use crate::{text, time};
-use ottla_types::acl::{Acl, ResourceType, WILDCARD};
+use ottla_types::acl::{Acl, PatternType, ResourceType, WILDCARD};
 use ottla_types::quota::QuotaKey;
 use ottla_types::security::Principal;
 use std::net::IpAddr;
@@ -131,6 +131,9 @@ pub fn check_resource(resource_type: ResourceType, name: &str) -> Result<(), Str
 /// Refuses an ACL that would match no client, and so would deny nothing.
 pub fn check_new_acl(acl: &Acl) -> Result<(), String> {
     check_resource(acl.resource_type, &acl.resource_name)?;
+    if acl.pattern_type == PatternType::Prefixed && acl.resource_name == WILDCARD {
+        return Err("* would be taken literally as a prefix; for all names, make it no prefix".to_owned());
+    }
     check_client(&acl.principal, &acl.host)
 }
 

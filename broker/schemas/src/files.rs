@@ -83,7 +83,7 @@ impl Choice {
 }
 
 fn language(path: &Path) -> Option<Language> {
-    match path.extension()?.to_str()? {
+    match path.extension()?.to_ascii_lowercase().to_str()? {
         "avsc" => Some(Language::Avro),
         "proto" => Some(Language::Protobuf),
         "json" => Some(Language::Json),

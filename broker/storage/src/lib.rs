@@ -39,8 +39,8 @@ pub use epoch_cache::LeaderEpochCache;
 pub use error::{AppendError, DiskError, LogError, OpenError, ReadError, is_out_of_descriptors};
 pub use log::{
     AbortedTransaction, AppendInfo, AppendOrigin, BaseSnapshot, FirstUnread, FlushPlan, LocalRetention, Log,
-    LogSlice, PreparedOffload, Recovery, RecoveryReport, RemoteBase, SetAside, SetAsidePlan, SliceCheck,
-    SpareSegment, StagedStray, Suspicion, TimestampOffset, Verified, VerifyPlan, sync_log_start,
+    LogSlice, PreparedOffload, Recovery, RecoveryReport, RemoteBase, Retention, SetAside, SetAsidePlan,
+    SliceCheck, SpareSegment, StagedStray, Suspicion, TimestampOffset, Verified, VerifyPlan, sync_log_start,
     sync_through, sync_together, verify_range,
 };
 pub use log_dir::{JournalRenewal, LogDir};

@@ -43,6 +43,13 @@ pub enum Query {
     Progress {
         group: String,
     },
+    /// Reports where a topic's partitions would start under this `retention.ms` and `retention.bytes`. Brokers up to
+    /// 0.5.0 do not know this query.
+    Retention {
+        topic: String,
+        ms: i64,
+        bytes: i64,
+    },
     Managed {
         kind: ManagedKind,
         names: Vec<String>,
@@ -98,6 +105,9 @@ pub struct Activity {
     pub produce_p99_us: Series,
     pub lag: Series,
     pub progress: GroupProgress,
+    /// The first retained offset of each partition that the broker leads, unless some of its records are in a bucket.
+    #[serde(skip_serializing_if = "BTreeMap::is_empty")]
+    pub retained_from: BTreeMap<i32, i64>,
     pub managed: ManagedResources,
     /// The time since the managed names were declared; `None` if the broker has no declaration.
     pub managed_age_ms: Option<u64>,

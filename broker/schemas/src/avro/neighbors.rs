@@ -189,7 +189,7 @@ fn neighbors(main: &Path) -> std::io::Result<Vec<PathBuf>> {
         let is_hidden = entry.file_name().as_encoded_bytes().starts_with(b".");
         if path != main
             && !is_hidden
-            && path.extension().is_some_and(|suffix| suffix == "avsc")
+            && path.extension().is_some_and(|suffix| suffix.eq_ignore_ascii_case("avsc"))
             && path.is_file()
         {
             paths.push(path);

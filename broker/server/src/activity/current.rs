@@ -4,7 +4,9 @@ use super::Monitor;
 use ottla_groups::positions::positions;
 use ottla_protocol::cluster_admin::activity::{GroupProgress, TopicActivity};
 use ottla_replication::replicas::{Partition, Topic};
-use ottla_types::ErrorCode;
+use ottla_storage::Retention;
+use ottla_types::{ErrorCode, Offset};
+use std::collections::BTreeMap;
 use std::sync::Arc;
 
 impl Monitor {
@@ -38,6 +40,16 @@ impl Monitor {
             .map(describe)
             .filter(|it| name.is_some() || it.bytes > 0 || it.offsets > 0 || it.traffic.is_some())
             .collect()
+    }
+
+    /// Leaves out the partitions of which this broker cannot tell it.
+    pub async fn retained_from(&self, topic: &str, retention: Retention) -> BTreeMap<i32, Offset> {
+        let (topic, now) = (self.lag.replicas.topic(topic), self.lag.clock.now());
+        let read = move || {
+            let replicas = topic.into_iter().flat_map(|topic| topic.partitions());
+            replicas.filter_map(|it| Some((it.id.partition, it.start_under(retention, now)?))).collect()
+        };
+        ottla_runtime::spawn_blocking(read).await.unwrap_or_default()
     }
 
     pub(super) async fn count_offsets(&self) -> usize {

@@ -55,6 +55,7 @@ pub(crate) use prefix::IntactPrefix;
 pub(crate) use producers::marker_of;
 pub use read::LogSlice;
 pub use remote::RemoteBase;
+pub use retention::Retention;
 pub use set_aside::{SetAside, SetAsidePlan, StagedStray};
 pub use timestamps::TimestampOffset;
 pub use unread::FirstUnread;

@@ -5,6 +5,13 @@ use crate::error::{DiskError, IoContext, LogError};
 use crate::segment::Segment;
 use ottla_types::{Offset, TimestampMs, fail_point};
 
+/// The values of `retention.ms` and `retention.bytes`. A negative one is no limit.
+#[derive(Debug, Clone, Copy)]
+pub struct Retention {
+    pub ms: i64,
+    pub bytes: i64,
+}
+
 impl Log {
     /// Starts a new segment at the log end offset, unless the active one is empty.
     pub fn roll(&mut self, now: TimestampMs) -> Result<(), LogError> {
@@ -66,11 +73,10 @@ impl Log {
         // Records expire from the front, and the leader decides about those in the bucket.
         let may_expire = self.config.delete && !self.has_remote_records();
         if may_expire {
-            count = count.max(self.expired_segments(now)?).max(self.surplus_segments());
+            let own = Retention { ms: self.config.retention_ms, bytes: self.config.retention_bytes };
+            count = count.max(self.segments_beyond(own, now)?);
         }
-        while count > 0 && self.segment_end(count - 1) > high_watermark {
-            count -= 1;
-        }
+        let count = self.segments_below(high_watermark, count);
         if count == 0 {
             return Ok(false);
         }
@@ -85,6 +91,33 @@ impl Log {
             self.take_deleted_files(now).remove(&**self.log_dir.disk());
         }
         Ok(self.log_start_offset() != before)
+    }
+
+    /// The log start offset that [`Self::apply_retention`] would leave under `retention`. A log with records in a
+    /// bucket cannot tell.
+    pub fn start_under(
+        &mut self,
+        retention: Retention,
+        high_watermark: Offset,
+        now: TimestampMs,
+    ) -> Result<Option<Offset>, LogError> {
+        self.check_online()?;
+        if self.has_remote_records() {
+            return Ok(None);
+        }
+        let count = self.segments_beyond(retention, now)?;
+        let end =
+            self.segments_below(high_watermark, count).checked_sub(1).map(|last| self.segment_end(last));
+        Ok(end.max(Some(self.log_start_offset())))
+    }
+
+    fn segments_beyond(&mut self, retention: Retention, now: TimestampMs) -> Result<usize, LogError> {
+        Ok(self.expired_segments(retention.ms, now)?.max(self.surplus_segments(retention.bytes)))
+    }
+
+    /// The number of the first `count` segments that end at `offset` or earlier.
+    fn segments_below(&self, offset: Offset, count: usize) -> usize {
+        (0..count).take_while(|&index| self.segment_end(index) <= offset).count()
     }
 
     /// The size of the log from `offset` on, assuming that the records of a segment have equal sizes.
@@ -139,7 +172,7 @@ impl Log {
     /// Reads the timestamps that [`Self::apply_retention`] needs, and may run in a [`crate::cache_only`] attempt.
     pub fn prepare_retention(&mut self, now: TimestampMs) {
         if self.config.delete && self.check_online().is_ok() {
-            let _ = self.expired_segments(now);
+            let _ = self.expired_segments(self.config.retention_ms, now);
         }
     }
 
@@ -176,13 +209,12 @@ impl Log {
     }
 
     fn segments_below_start(&self) -> usize {
-        (0..self.segments.len() - usize::from(self.segments.active().size_bytes == 0))
-            .take_while(|&index| self.segment_end(index) <= self.offsets.start())
-            .count()
+        let with_records = self.segments.len() - usize::from(self.segments.active().size_bytes == 0);
+        self.segments_below(self.offsets.start(), with_records)
     }
 
-    fn expired_segments(&mut self, now: TimestampMs) -> Result<usize, LogError> {
-        if self.config.retention_ms < 0 {
+    fn expired_segments(&mut self, retention_ms: i64, now: TimestampMs) -> Result<usize, LogError> {
+        if retention_ms < 0 {
             return Ok(0);
         }
         let interval_bytes = self.config.index_interval_bytes;
@@ -204,16 +236,15 @@ impl Log {
             let timestamp = if timestamp >= 0 { timestamp } else { modified_ms };
             let arrival_ms = self.arrival_before(self.segment_end(index));
             fail_point!("expire-before-arrival", let arrival_ms = None);
-            if now.saturating_sub(timestamp.max(arrival_ms.unwrap_or(timestamp))) <= self.config.retention_ms
-            {
+            if now.saturating_sub(timestamp.max(arrival_ms.unwrap_or(timestamp))) <= retention_ms {
                 return Ok(index);
             }
         }
         Ok(self.segments.len())
     }
 
-    fn surplus_segments(&self) -> usize {
-        let Ok(limit) = u64::try_from(self.config.retention_bytes) else { return 0 };
+    fn surplus_segments(&self, retention_bytes: i64) -> usize {
+        let Ok(limit) = u64::try_from(retention_bytes) else { return 0 };
         let mut surplus = self.size_bytes().saturating_sub(limit);
         let mut count = 0;
         for segment in &self.segments[..self.segments.len() - 1] {

@@ -25,6 +25,11 @@ pub(super) fn parse(lines: &[String]) -> anyhow::Result<BTreeMap<TopicPartition,
         }
         let (at, offset) = row(&fields, order)
             .with_context(|| format!("line {number} is not topic,partition,offset: {}", quote(line)))?;
+        // Kafka's tools write -1 for "no offset", which would become the start of the log.
+        ensure!(
+            offset >= 0,
+            "line {number} gives {at} a negative offset; remove the line to leave it as it is"
+        );
         let first = *offsets.entry(at.clone()).or_insert(offset);
         ensure!(first == offset, "line {number} gives {at} the offset {offset}, and an earlier line {first}");
     }
@@ -72,9 +77,17 @@ mod tests {
 
     #[test]
     fn an_ambiguous_file_is_refused() {
-        for text in
-            ["", "t;0", "t,0,1,234", "t,0,\"1,234\"", "t;0;1.234", "t,0,1.2E+11", "t,,1", "t,0,1\nt,0,2"]
-        {
+        for text in [
+            "",
+            "t;0",
+            "t,0,1,234",
+            "t,0,\"1,234\"",
+            "t;0;1.234",
+            "t,0,1.2E+11",
+            "t,,1",
+            "t,0,-1",
+            "t,0,1\nt,0,2",
+        ] {
             assert!(parsed(text).is_err(), "{text}");
         }
     }

@@ -133,7 +133,8 @@ pub(super) async fn trim(args: TrimArgs) -> anyhow::Result<()> {
             Ok(first) => {
                 output::line(&format!("{}-{partition}: log start offset is now {first}", args.name))?
             }
-            Err(error) => _ = first_error.get_or_insert(error),
+            Err(error) if first_error.is_some() => output::note!("error: {error}"),
+            Err(error) => first_error = Some(error),
         }
     }
     first_error.map_or(Ok(()), |error| Err(error.into()))

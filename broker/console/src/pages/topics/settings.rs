@@ -119,7 +119,7 @@ async fn effect(visit: &Visit, topic: &str, entry: &ConfigEntry) -> Result<Marku
         @match retention::preview(visit.admin(), topic, &changes).await {
             Ok(None) => {},
             Ok(Some(expiry)) => (notice(
-                if expiry.expired > 0 || expiry.begins_compaction { Tone::Bad } else { Tone::Neutral },
+                if expiry.loses_records() { Tone::Bad } else { Tone::Neutral },
                 &(capitalized(&expiry.to_string()) + "."),
             )),
             Err(error) => (notice(

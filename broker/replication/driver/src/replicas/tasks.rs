@@ -2,7 +2,7 @@
 
 use super::partition::{Partition, ReplicaLocation, ReplicaState, Role, lock_log};
 use ottla_replication_core::Leader;
-use ottla_storage::{LogHandle, cache_only};
+use ottla_storage::{Log, LogHandle, Retention, cache_only};
 use ottla_types::{ErrorCode, Offset, Timestamps, fail_point};
 use std::ops::Range;
 use std::sync::Arc;
@@ -14,7 +14,28 @@ const FLUSH_HORIZON_MS: i64 = 60_000;
 /// Offsets of a log with which a reader had a problem, and which the caller should verify.
 pub type Suspect = (LogHandle, Range<Offset>);
 
+impl ReplicaState {
+    /// Retention keeps the records from this offset on, whatever its settings are.
+    fn retention_limit(&self, log: &Log, high_watermark: Offset) -> Offset {
+        let limit = self.mirrored.as_ref().map_or(high_watermark, |mirrored| {
+            mirrored.retention_limit(log.log_start_offset(), self.confirmed_offset).min(high_watermark)
+        });
+        limit.min(self.cleanup_limit(log))
+    }
+}
+
 impl Partition {
+    /// The log start offset that [`Self::clean`] would leave under `retention`; `None` unless this leader can tell.
+    pub fn start_under(&self, retention: Retention, now: Timestamps) -> Option<Offset> {
+        cache_only::retry(|| {
+            let state = self.lock_unless_hung()?;
+            let high_watermark = state.leader().ok()?.high_watermark();
+            let mut log = state.log().ok()?;
+            let limit = state.retention_limit(&log, high_watermark);
+            log.start_under(retention, limit, now.wall_ms).ok()?
+        })
+    }
+
     /// Deletes segments that exceed the retention limits and advances the log start offset. A follower deletes only
     /// what its leader has deleted, so that its own clock decides nothing, unless its volume is full.
     pub fn clean(self: &Arc<Self>, now: Timestamps) {
@@ -23,10 +44,7 @@ impl Partition {
         let state = &mut *guard;
         let high_watermark = state.high_watermark();
         let Ok(mut log) = lock_log(&state.log) else { return };
-        let limit = state.mirrored.as_ref().map_or(high_watermark, |mirrored| {
-            mirrored.retention_limit(log.log_start_offset(), state.confirmed_offset).min(high_watermark)
-        });
-        let limit = limit.min(state.cleanup_limit(&log));
+        let limit = state.retention_limit(&log, high_watermark);
         let follows_leader = state.leader().is_err() && !log.log_dir().is_full();
         let limit = if follows_leader { limit.min(log.local_start_offset()) } else { limit };
         fail_point!("expire-uncommitted", let limit = log.log_end_offset());

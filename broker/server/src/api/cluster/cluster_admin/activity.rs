@@ -5,6 +5,7 @@ use crate::activity::groups::Selection;
 use crate::api::Context;
 use ottla_protocol::cluster_admin::AdminResponse;
 use ottla_protocol::cluster_admin::activity::{Activity, ManagedKind, Query};
+use ottla_storage::Retention;
 use ottla_types::acl::{Operation, Resource};
 
 pub(super) async fn describe(context: &Context, query: Query) -> AdminResponse {
@@ -12,8 +13,8 @@ pub(super) async fn describe(context: &Context, query: Query) -> AdminResponse {
     let sees_topic = |name: &str| context.may_describe_topic(name);
     let sees_group = |id: &str| context.may(Operation::Describe, Resource::group(id));
     let may_on_cluster = |operation| context.may(operation, Resource::CLUSTER);
-    // The CLI asks for the progress of a group too, and needs no history.
-    if !matches!(query, Query::Progress { .. }) {
+    // The CLI asks these too, and needs no history.
+    if !matches!(query, Query::Progress { .. } | Query::Retention { .. }) {
         monitor.record_query();
     }
     let activity = match query {
@@ -35,7 +36,11 @@ pub(super) async fn describe(context: &Context, query: Query) -> AdminResponse {
                 Err(code) => return failed(code, "this broker cannot read the group now".to_owned()),
             }
         }
-        Query::Lag { .. } | Query::Progress { .. } => Activity::default(),
+        Query::Retention { topic, ms, bytes } if sees_topic(&topic) => {
+            let retained_from = monitor.retained_from(&topic, Retention { ms, bytes }).await;
+            Activity { retained_from, ..Activity::default() }
+        }
+        Query::Lag { .. } | Query::Progress { .. } | Query::Retention { .. } => Activity::default(),
         Query::Managed { kind, mut names } => {
             // Whoever may change a setting or a quota must learn that the operator would revert it.
             names.retain(|name| match kind {
