@@ -161,9 +161,11 @@ fn settings_are_set_shown_and_deleted() {
     assert!(String::from_utf8_lossy(&big.stderr).contains("MESSAGE_TOO_LARGE"));
     broker.ok(&["config", "delete", "topic/orders", "retention.ms", "max.message.bytes"]);
     assert_eq!(broker.ok(&["config", "get", "topic/orders"]), "");
-    assert!(
-        broker.refused(&["config", "set", "topic/orders", "retention.ms=soon"]).contains("INVALID_CONFIG")
+    assert_eq!(
+        broker.run_with(&["config", "set", "topic/orders", "retention.ms=soon"], "").status.code(),
+        Some(2)
     );
+    assert!(broker.refused(&["config", "set", "topic/orders", "retention.ms=-5"]).contains("INVALID_CONFIG"));
     let unknown = broker.refused(&["config", "get", "topic/orders", "retention"]);
     assert!(unknown.contains("ottla config keys"), "{unknown}");
 }

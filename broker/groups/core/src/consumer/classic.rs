@@ -162,7 +162,10 @@ pub(crate) fn sync(
         group.expect_join(ctx, member);
         return Err(ErrorCode::RebalanceInProgress);
     }
-    ctx.timers.cancel(&Key::ConsumerSync(Arc::clone(&group.id), Arc::clone(&member.id)));
+    // The member learns only now what it must give up, so its next heartbeat starts the time to rejoin anew.
+    for deadline in [Key::ConsumerSync, Key::ConsumerJoin] {
+        ctx.timers.cancel(&deadline(Arc::clone(&group.id), Arc::clone(&member.id)));
+    }
     set_session_timer(ctx, &group.id, member);
     Ok(SyncReply {
         error: ErrorCode::None,

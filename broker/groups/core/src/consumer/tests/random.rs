@@ -419,6 +419,25 @@ fn a_classic_member_whose_join_could_not_be_stored_need_not_sync() {
 }
 
 #[test]
+fn a_classic_member_that_has_just_synced_is_not_removed_for_an_earlier_deadline() {
+    use Step::{Advance, Beat, ClassicBeat, ClassicJoin, ClassicSync, FailAppends};
+    run(&[
+        ClassicJoin,
+        ClassicSync,
+        Beat(0),
+        Beat(0),
+        ClassicJoin,
+        ClassicBeat,
+        FailAppends(true),
+        Advance(61_000),
+        FailAppends(false),
+        ClassicSync,
+        Advance(500),
+        Beat(1),
+    ]);
+}
+
+#[test]
 fn a_pending_revocation_survives_a_downgrade() {
     use Step::{Beat, ClassicJoin, ClassicSync, Leave};
     run(&[ClassicJoin, ClassicSync, Beat(0), ClassicJoin, Leave(0), Beat(0)]);
