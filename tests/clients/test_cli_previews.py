@@ -32,6 +32,7 @@ def server():
 def test_a_retention_deletes_what_its_dry_run_has_counted(server, tmp_path, name, counts_arrival, change, deleted):
     shell = Shell(tmp_path, server.bootstrap)
     settings = {"segment.bytes": 1 << 20, "retention.ms": -1, "ottla.retention.arrival.enable": counts_arrival}
+    settings["segment.ms"] = OLD_MS
     with server.wire() as wire:
         assert create_topic(wire, name, configs=settings)["ErrorCode"] == 0
         # A segment takes two of these records, and the third segment has an old and a new one.

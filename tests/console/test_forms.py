@@ -40,7 +40,7 @@ def test_a_retention_needs_a_unit_and_names_what_it_deletes(page, node, data, to
     submit(page, "Apply")
     assert retention(data, topic) == str(3 * DAY_MS)
     printed = node.ottla("config", "set", f"topic/{topic}", "retention.ms=-1", "retention.bytes=1B", "--dry-run")
-    assert "none of the topic's 5 records yet; about 4 will follow" in printed
+    assert "this deletes 3 of the topic's 5 records for good; about 1 will follow" in printed
     assert "compaction deletes" in node.ottla("config", "set", f"topic/{topic}", "cleanup.policy=compact", "--dry-run")
     assert "is not counted" in node.ottla("config", "set", "brokers", "log.retention.ms=1h", "--dry-run")
 
