@@ -64,7 +64,7 @@ def test_kafka_configs_shows_the_source_of_a_value(tools, wire, group):
     assert HEARTBEAT not in text
     every = tools("configs", *of_group, "--describe", "--all")
     assert re.search(rf"  {re.escape(HEARTBEAT)}=1000 .*STATIC_BROKER_CONFIG:group\.{re.escape(HEARTBEAT)}=1000", every), every
-    assert len([line for line in every.splitlines() if line.startswith("  ")]) == 30
+    assert len([line for line in every.splitlines() if line.startswith("  ")]) == 43
     listed = wire.call("ListConfigResources", {"ResourceTypes": [GROUP]}, 1)["ConfigResources"]
     assert {"ResourceName": group, "ResourceType": GROUP} in [
         {key: item[key] for key in ("ResourceName", "ResourceType")} for item in listed

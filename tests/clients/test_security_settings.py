@@ -312,6 +312,7 @@ SHOWN_ELSEWHERE = {
     "ottla.console.tls": "../console/test_login.py",
     "ottla.oauthbearer.jwks.proxy.credentials": "test_security_provider.py",
     "ottla.oauthbearer.jwks.proxy.url": "test_security_provider.py",
+    "ottla.sqs.listener": "test_sqs_logins.py",
     "ottla.quorum.listener": "test_cluster_kafka_setups.py",
     "ottla.sasl.inter.broker.users": "test_cluster_security_revocation.py",
     "ottla.sasl.require.current.metadata": "test_cluster_security_revocation.py",
